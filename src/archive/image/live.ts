@@ -1,10 +1,10 @@
 /**
  * Finds what the included buckets use, by following versions and uploads to manifests, parts, pages and chunks. All
- * references and totals are counted again, so trash, staged uploads and parity drop out without rules of their own.
+ * references are counted again, so trash, staged uploads and parity drop out without rules of their own.
  */
 
-import { allocateBytes, compareBytes, copyBytes, getU32, putHex, putU64 } from '../../base/bytes.ts'
-import { decode, encode, uint } from '../../base/schema.ts'
+import { getU32, putHex, putU64 } from '../../base/bytes.ts'
+import { ByteReader, decode, encode } from '../../base/schema.ts'
 import { feedHead } from '../../core/meta/feed/schema.ts'
 import { hasManifest } from '../../core/meta/objects/manifests.ts'
 import { keyParts } from '../../core/meta/schema/keys.ts'
@@ -17,11 +17,11 @@ import {
 } from '../../core/meta/schema/records.ts'
 import { groupRecord } from '../../core/meta/schema/upload-records.ts'
 import { bucketErasureRecord, stripeRecord } from '../../core/meta/stripes/schema.ts'
-import { storedRecord, usageKeys } from '../../core/meta/usage/schema.ts'
-import { nothingApplied } from '../../core/meta/view.ts'
+import { type StoredRecord, storedRecord, usageKeys } from '../../core/meta/usage/schema.ts'
+import { keyName, nothingApplied } from '../../core/meta/view.ts'
 import type { KvEntry } from '../../ports/kv.ts'
 import type { Batches } from '../types.ts'
-import { joined, Marks, merged } from './marks.ts'
+import { joined, Marks } from './marks.ts'
 import { changed, forEach, mapped, versionIn } from './records.ts'
 import { Spool, type SpoolFiles } from './spool.ts'
 
@@ -36,6 +36,8 @@ export class LiveRecords {
   readonly #spools: Map<string, Spool>
   /** For the number of each bucket, whether it is included. */
   readonly #buckets = new Map<number, boolean>()
+  /** What each user wrote to the other buckets, by the name of the key of the user's totals. */
+  readonly #leftOut = new Map<string, StoredRecord>()
   readonly #manifests: Marks
   readonly #parts: Marks
 
@@ -58,10 +60,11 @@ export class LiveRecords {
       this.usage.bytes += bytes
     })
     await this.#markVersions()
-    await this.#manifests.collect(this.of('M'), ({ key }, mark) => mark(copyBytes(key.subarray(-manifestIdBytes))))
+    await this.#manifests.collect(this.of('M'), ({ key }, mark) => mark(key, key.length - manifestIdBytes))
+    const id = new Uint8Array(manifestIdBytes)
     await this.#parts.collect(this.of('T'), ({ key, value }, mark) => {
       if (key.length !== groupKeyBytes) return
-      for (const part of decode(groupRecord, value)) if (part.chunks > 0) mark(manifestId(part.manifest))
+      for (const part of decode(groupRecord, value)) if (part.chunks > 0 && putHex(id, 0, part.manifest)) mark(id, 0)
     })
     await this.#markChunks()
   }
@@ -92,15 +95,16 @@ export class LiveRecords {
         return mapped(spool, (record) => (this.#buckets.has(getU32(record.key, 2)) ? emptyFeed(record) : undefined))
       case 'E':
         return mapped(spool, erasurePolicy)
+      case '9':
+        return mapped(spool, (record) => without(record, this.#leftOut.get(keyName(record.key))))
       case 'T':
-        return joined(spool, this.#manifests.sorted(), ifReferenced)
+        return joined(spool, [this.#manifests], ifReferenced)
       case 'N':
-        return joined(spool, this.#parts.sorted(), ifReferenced)
+        return joined(spool, [this.#parts], ifReferenced)
       case 'm':
-      case 'p': {
-        const marks = merged([this.#manifests.sorted(), this.#parts.sorted()])
-        return joined(spool, marks, letter === 'm' ? countedManifest : ifReferenced)
-      }
+        return joined(spool, [this.#manifests, this.#parts], countedManifest)
+      case 'p':
+        return joined(spool, [this.#manifests, this.#parts], ifReferenced)
       default:
         return spool
     }
@@ -116,42 +120,45 @@ export class LiveRecords {
   }
 
   async #markVersions(): Promise<void> {
-    const writers = new Map<number, { objects: number; bytes: number }>()
     for (const letter of 'oW') {
-      await this.#manifests.collect(this.of(letter), (record, mark) => {
-        const version = versionIn(record)
-        if (hasManifest(version)) mark(manifestId(version.manifest))
-        const writer = version.attributes?.writer
-        if (writer === undefined) return
-        const { objects = 0, bytes = 0 } = writers.get(writer) ?? {}
-        writers.set(writer, { objects: objects + 1, bytes: bytes + version.size })
+      await this.#manifests.collect(this.#spool(letter), (record, mark) => {
+        const { key, value } = record
+        if (this.#buckets.get(getU32(key, 1)) === true) {
+          // A version begins with the id of its manifest. Only an id of zeros needs the rest, which is slow to decode.
+          const at = letter === 'o' ? 0 : versionOffset(value)
+          if (getU32(value, at + manifestIdBytes - 4) !== 0 || hasManifest(versionIn(record))) mark(value, at)
+          return
+        }
+        const { size, attributes } = versionIn(record)
+        if (attributes?.writer === undefined) return
+        const name = keyName(usageKeys.stored(attributes.writer))
+        const { objects = 0, bytes = 0 } = this.#leftOut.get(name) ?? {}
+        this.#leftOut.set(name, { objects: objects + 1, bytes: bytes + size })
       })
     }
-    const records = [...writers].map(([user, sum]) => ({
-      key: usageKeys.stored(user),
-      value: encode(storedRecord, sum),
-    }))
-    const spool = new Spool(this.#files)
-    await spool.add(records.sort((a, b) => compareBytes(a.key, b.key)))
-    await this.#replace('9', spool)
   }
 
   async #markChunks(): Promise<void> {
     const marks = new Marks(this.#files)
+    const idBytes = new Uint8Array(8)
+    const chunkId = (id: number): Uint8Array => {
+      putU64(idBytes, 0, id)
+      return idBytes
+    }
     await marks.collect(this.of('p'), ({ value }, mark) => {
-      for (const { id } of decode(pageRecord, value)) mark(chunkId(id))
+      for (const { id } of decode(pageRecord, value)) mark(chunkId(id), 0)
     })
     // Only its stripe knows how many replicas a chunk had before the seal.
     await marks.collect(this.#spool('Z'), ({ value }, mark) => {
-      for (const { id, copies } of decode(stripeRecord, value).data) mark(chunkId(id), encode(uint, copies))
+      for (const { id, copies } of decode(stripeRecord, value).data) mark(chunkId(id), 0, copies)
     })
     await this.#replace('Z', new Spool(this.#files))
-    const chunks = joined(this.#spool('c'), marks.sorted(), ({ key, value }, references, unsealed) => {
+    const chunks = joined(this.#spool('c'), [marks], ({ key, value }, references, unsealed) => {
       const { length, root, copies: granted, requested, pinned, commitId, committedMs } = decode(rawChunkRecord, value)
       if (references === 0 && !pinned) return undefined
       this.stored.chunks++
       this.stored.bytes += length
-      const copies = Math.max(requested ?? granted, unsealed === undefined ? 0 : decode(uint, unsealed))
+      const copies = Math.max(requested ?? granted, unsealed)
       const chunk = { length, root, copies, references, pinned, commitId, committedMs, garbageMs: 0, replicas: [] }
       return { key, value: encode(rawChunkRecord, chunk) }
     })
@@ -159,16 +166,18 @@ export class LiveRecords {
   }
 }
 
-function manifestId(hex: string): Uint8Array {
-  const id = allocateBytes(manifestIdBytes)
-  putHex(id, 0, hex)
-  return id
+/** Skips the links, the time and the flag of a `historyRecord`. */
+function versionOffset(value: Uint8Array): number {
+  const reader = new ByteReader(value)
+  for (let field = 0; field < 4; field++) reader.varint()
+  return reader.position
 }
 
-function chunkId(chunk: number): Uint8Array {
-  const id = allocateBytes(8)
-  putU64(id, 0, chunk)
-  return id
+function without(record: KvEntry, part: StoredRecord | undefined): KvEntry | undefined {
+  if (part === undefined) return record
+  const { objects, bytes } = decode(storedRecord, record.value)
+  const left = { objects: objects - part.objects, bytes: Math.max(0, bytes - part.bytes) }
+  return left.objects > 0 ? { key: record.key, value: encode(storedRecord, left) } : undefined
 }
 
 function ifReferenced(record: KvEntry, references: number): KvEntry | undefined {

@@ -1,138 +1,163 @@
 /**
- * Counts references with an external merge sort. A mark has the id of a manifest or chunk as its key. It is a reference
- * if its value is empty, and otherwise a note for that record.
+ * Counts references with an external merge sort. A mark is the id of a manifest or chunk, padded to four words, and a
+ * note. With the note 0 it is a reference. Marks stay in typed arrays, because an object for each is several times slower.
  */
 
-import { compareBytes, emptyBytes } from '../../base/bytes.ts'
+import { emptyBytes, getU32 } from '../../base/bytes.ts'
 import type { KvEntry } from '../../ports/kv.ts'
 import type { Batches } from '../types.ts'
-import { batchRecords, Spool, type SpoolFiles } from './spool.ts'
+import { Spool, type SpoolFiles } from './spool.ts'
 
-const runMarks = 65_536
+const idWords = 4
+const markWords: number = idWords + 1
+const blockWords: number = 4096 * markWords
+const runWords: number = 64 * blockWords
 /** This many runs are merged into one of the next level, which bounds the blocks in memory. */
 const levelRuns = 20
 
+/** No block is empty. */
+type Blocks = AsyncIterable<Uint32Array>
+/** Takes the id from `bytes` at `at`. */
+type Mark = (bytes: Uint8Array, at: number, note?: number) => void
 /** Returns the record to keep, if any. */
-type Visit = (record: KvEntry, references: number, note: Uint8Array | undefined) => KvEntry | undefined
+type Visit = (record: KvEntry, references: number, note: number) => KvEntry | undefined
+
+function readId(bytes: Uint8Array, at: number, into: Uint32Array, to: number): void {
+  for (let i = 0; i < idWords; i++) into[to + i] = at + 4 * i < bytes.length ? getU32(bytes, at + 4 * i) : 0
+}
+
+function compareIds(a: Uint32Array, atA: number, b: Uint32Array, atB: number): number {
+  for (let i = 0; i < idWords; i++) {
+    if (a[atA + i] !== b[atB + i]) return (a[atA + i] as number) < (b[atB + i] as number) ? -1 : 1
+  }
+  return 0
+}
+
+function copyMark(from: Uint32Array, at: number, into: Uint32Array, to: number): void {
+  for (let i = 0; i < markWords; i++) into[to + i] = from[at + i] as number
+}
+
+function* sortedBlocks(marks: Uint32Array): Generator<Uint32Array> {
+  const order: number[] = []
+  for (let at = 0; at < marks.length; at += markWords) order.push(at)
+  order.sort((a, b) => compareIds(marks, a, marks, b))
+  for (let next = 0; next < order.length; ) {
+    const block = new Uint32Array(Math.min(blockWords, (order.length - next) * markWords))
+    for (let to = 0; to < block.length; to += markWords) copyMark(marks, order[next++] as number, block, to)
+    yield block
+  }
+}
+
+async function* blocksOf(run: Spool): Blocks {
+  for await (const batch of run) for (const { value } of batch) yield new Uint32Array(new Uint8Array(value).buffer)
+}
 
 export class Marks {
   readonly #files: SpoolFiles
   readonly #levels: Spool[][] = []
-  #pending: KvEntry[] = []
 
   constructor(files: SpoolFiles) {
     this.#files = files
   }
 
   /** Adds the marks that `find` gives for each record. */
-  async collect(
-    records: Batches<KvEntry>,
-    find: (record: KvEntry, mark: (id: Uint8Array, note?: Uint8Array) => void) => void,
-  ): Promise<void> {
-    const mark = (key: Uint8Array, value = emptyBytes): void => void this.#pending.push({ key, value })
-    for await (const batch of records) {
-      for (const record of batch) {
-        find(record, mark)
-        if (this.#pending.length >= runMarks) await this.#endRun()
+  async collect(records: Batches<KvEntry>, find: (record: KvEntry, mark: Mark) => void): Promise<void> {
+    let pending = new Uint32Array(markWords)
+    let length = 0
+    const mark: Mark = (bytes, at, note = 0) => {
+      if (length === pending.length) {
+        const full = pending
+        pending = new Uint32Array(2 * length)
+        pending.set(full)
       }
+      readId(bytes, at, pending, length)
+      pending[length + idWords] = note
+      length += markWords
     }
-    if (this.#pending.length > 0) await this.#endRun()
+    for await (const batch of records) {
+      for (const record of batch) find(record, mark)
+      if (length < runWords) continue
+      await this.#addRun(sortedBlocks(pending.subarray(0, length)), 0)
+      length = 0
+    }
+    if (length > 0) await this.#addRun(sortedBlocks(pending.subarray(0, length)), 0)
   }
 
-  sorted(): Batches<KvEntry> {
-    return merged(this.#levels.flat())
+  runs(): Blocks[] {
+    return this.#levels.flat().map(blocksOf)
   }
 
-  async #endRun(): Promise<void> {
-    let run = new Spool(this.#files)
-    await run.add(this.#pending.sort((a, b) => compareBytes(a.key, b.key)))
-    this.#pending = []
-    for (let level = 0; ; level++) {
-      const runs = (this.#levels[level] ??= [])
-      if (runs.push(run) < levelRuns) return
-      run = await Spool.of(this.#files, merged(runs))
-      for (const old of runs.splice(0)) await old.remove()
+  async #addRun(blocks: Blocks | Iterable<Uint32Array>, level: number): Promise<void> {
+    const run = new Spool(this.#files)
+    for await (const { buffer, byteLength } of blocks) {
+      await run.add([{ key: emptyBytes, value: new Uint8Array(buffer, 0, byteLength) }])
     }
+    const runs = (this.#levels[level] ??= [])
+    if (runs.push(run) < levelRuns) return
+    await this.#addRun(merged(runs.map(blocksOf)), level + 1)
+    for (const old of runs.splice(0)) await old.remove()
   }
 }
 
-/** Reads batches record by record, with an await only between batches. */
+/** Reads mark by mark, with an await only between blocks. */
 class Cursor {
-  current: KvEntry | undefined
-  readonly #batches: AsyncIterator<readonly KvEntry[], void>
-  #batch: readonly KvEntry[] = []
-  #at = 0
+  /** Undefined at the end. */
+  block: Uint32Array | undefined
+  at = 0
+  readonly #blocks: AsyncIterator<Uint32Array, undefined>
 
-  constructor(batches: Batches<KvEntry>) {
-    this.#batches = batches[Symbol.asyncIterator]()
+  constructor(runs: readonly Blocks[]) {
+    this.#blocks = merged(runs)[Symbol.asyncIterator]()
   }
 
   /** Returns false if the caller must `load`. */
   step(): boolean {
-    this.current = this.#batch[++this.#at]
-    return this.current !== undefined
+    this.at += markWords
+    return this.at !== this.block?.length
   }
 
-  /** Leaves `current` undefined at the end. */
   async load(): Promise<this> {
-    while (this.current === undefined) {
-      const next = await this.#batches.next()
-      if (next.done === true) break
-      this.#batch = next.value
-      this.#at = 0
-      this.current = next.value[0]
-    }
+    this.block = (await this.#blocks.next()).value
+    this.at = 0
     return this
   }
 }
 
-export async function* merged(runs: readonly Batches<KvEntry>[]): Batches<KvEntry> {
+async function* merged(runs: readonly Blocks[]): Blocks {
   if (runs.length < 2) return yield* runs[0] ?? []
-  const a = await new Cursor(merged(runs.slice(0, runs.length >> 1))).load()
-  const b = await new Cursor(merged(runs.slice(runs.length >> 1))).load()
-  let batch: KvEntry[] = []
-  for (;;) {
-    const from = !b.current || (a.current && compareBytes(a.current.key, b.current.key) <= 0) ? a : b
-    if (from.current === undefined) break
-    if (batch.push(from.current) === batchRecords) {
-      yield batch
-      batch = []
+  const a = await new Cursor(runs.slice(0, runs.length >> 1)).load()
+  const b = await new Cursor(runs.slice(runs.length >> 1)).load()
+  while (a.block ?? b.block) {
+    const block = new Uint32Array(blockWords)
+    let to = 0
+    for (; to < blockWords; to += markWords) {
+      const from = !b.block || (a.block && compareIds(a.block, a.at, b.block, b.at) <= 0) ? a : b
+      if (from.block === undefined) break
+      copyMark(from.block, from.at, block, to)
+      if (!from.step()) await from.load()
     }
-    if (!from.step()) await from.load()
+    yield block.subarray(0, to)
   }
-  yield batch
 }
 
-/** Compares a mark's id with the id that follows the prefix of a record's key. */
-function compareId(id: Uint8Array, key: Uint8Array): number {
-  for (let i = 0; i < id.length; i++) {
-    const difference = (id[i] as number) - (key[i + 1] as number)
-    if (difference !== 0) return difference
-  }
-  return 0
-}
-
-/** Joins the records of one prefix with sorted marks. Several records may share an id. */
-export async function* joined(records: Batches<KvEntry>, marks: Batches<KvEntry>, visit: Visit): Batches<KvEntry> {
-  const cursor = await new Cursor(marks).load()
-  let id: Uint8Array | undefined
-  let note: Uint8Array | undefined
-  let references = 0
+/** Joins sorted records with the marks of the id that follows their prefix. Several records may share an id. */
+export async function* joined(records: Batches<KvEntry>, marks: readonly Marks[], visit: Visit): Batches<KvEntry> {
+  const cursor = await new Cursor(marks.flatMap((some) => some.runs())).load()
+  const id = new Uint32Array(markWords)
+  const previous = new Uint32Array(markWords)
+  let [references, note] = [0, 0]
   for await (const batch of records) {
     const kept: KvEntry[] = []
     for (const record of batch) {
-      if (id !== undefined && compareId(id, record.key) !== 0) {
-        id = note = undefined
-        references = 0
-      }
-      for (let mark = cursor.current; mark !== undefined; mark = cursor.current) {
-        const order = compareId(mark.key, record.key)
+      readId(record.key, 1, id, 0)
+      if (compareIds(id, 0, previous, 0) !== 0) references = note = 0
+      copyMark(id, 0, previous, 0)
+      while (cursor.block !== undefined) {
+        const order = compareIds(cursor.block, cursor.at, id, 0)
         if (order > 0) break
-        if (order === 0) {
-          id = mark.key
-          if (mark.value.length === 0) references++
-          else note = mark.value
-        }
+        const noted = cursor.block[cursor.at + idWords] as number
+        if (order === 0 && noted === 0) references++
+        else if (order === 0) note = noted
         if (!cursor.step()) await cursor.load()
       }
       const result = visit(record, references, note)

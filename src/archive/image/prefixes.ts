@@ -14,7 +14,7 @@ const prefixes = {
     access: 'X U K P V 4 5 1a 1r 1u 6s &r',
     jobs: 'J. Jd Jp Js z',
     alerts: '1l 1s',
-    usage: '7b 7u 7n 7l',
+    usage: '7b 7u 7n 7l 9',
   },
   /** Only read, to compute other records. */
   read: { stripes: 'Z' },
@@ -26,7 +26,7 @@ const prefixes = {
     writers: 'l u O y Jl',
     replies: 'w q e r Dc Dq 7s',
     deliveries: 'f\x01 F\xfe',
-    derived: '9 # $ 1# % &l &t',
+    derived: '# $ 1# % &l &t',
   },
 } as const
 

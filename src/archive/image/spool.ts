@@ -1,6 +1,6 @@
 /** Sequences of records in scratch files. Each holds one block in memory. */
 
-import { equalBytes, getU32, putU32, viewOf } from '../../base/bytes.ts'
+import { equalBytes, getU32, putU32 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Scratch } from '../../ports/archive/scratch.ts'
 import type { KvEntry } from '../../ports/kv.ts'
@@ -8,9 +8,10 @@ import { throwIfAborted } from '../../sdk/call/scope.ts'
 import type { ArchiveEnv, Batches } from '../types.ts'
 
 const blockBytes: number = 512 * 1024
-const headBytes = 8
+/** The lengths of key and value, as in the pieces of a backup. */
+export const headBytes = 8
 const sumBytes = 8
-export const batchRecords = 1024
+const batchRecords = 1024
 
 /** The scratch files of one image. Their checksums keep a failing disk's damage out of the point. */
 export class SpoolFiles {
@@ -85,6 +86,13 @@ export class Spool implements Batches<KvEntry> {
     }
   }
 
+  /** Adds whole records of a backup's piece. */
+  async addEncoded(records: Uint8Array): Promise<void> {
+    if (this.#length + records.length > this.#block.length) await this.#makeRoom(records.length)
+    this.#block.set(records, this.#length)
+    this.#length += records.length
+  }
+
   remove(): Promise<void> {
     return this.#files.remove(this.#names)
   }
@@ -106,11 +114,12 @@ export class Spool implements Batches<KvEntry> {
 }
 
 function* batchesOf(block: Uint8Array): Generator<KvEntry[]> {
+  const { buffer, byteOffset } = block
   for (let at = 0; at < block.length; ) {
     const batch: KvEntry[] = []
     while (at < block.length && batch.length < batchRecords) {
-      const key = viewOf(block, at + headBytes, getU32(block, at))
-      const value = viewOf(block, at + headBytes + key.length, getU32(block, at + 4))
+      const key = new Uint8Array(buffer, byteOffset + at + headBytes, getU32(block, at))
+      const value = new Uint8Array(buffer, byteOffset + at + headBytes + key.length, getU32(block, at + 4))
       batch.push({ key, value })
       at += headBytes + key.length + value.length
     }

@@ -3,7 +3,7 @@
  * depend on where chunks are stored.
  */
 
-import { copyBytes } from '../../base/bytes.ts'
+import { copyBytes, getU32 } from '../../base/bytes.ts'
 import { decode } from '../../base/schema.ts'
 import { accessRecord } from '../../core/meta/schema/access-records.ts'
 import { BackupReader } from '../../core/meta/schema/backup-format.ts'
@@ -18,7 +18,7 @@ import type { ArchiveEnv, Batches } from '../types.ts'
 import { LiveRecords } from './live.ts'
 import { letterOf, treatmentOf } from './prefixes.ts'
 import { mapped } from './records.ts'
-import { Spool, SpoolFiles } from './spool.ts'
+import { headBytes, Spool, SpoolFiles } from './spool.ts'
 
 interface TakeOptions {
   readonly store: { readonly admin: Pick<Admin, 'backup'> }
@@ -82,20 +82,28 @@ function chunkIn({ key, value }: KvEntry): PageChunk {
   return { id: keyParts.chunk(key), length, root: copyBytes(root) }
 }
 
+/** The end of the records from `start` on whose keys begin with the same two bytes, and so have one treatment. */
+function endOfKind(piece: Uint8Array, start: number): number {
+  const kindAt = (at: number): number =>
+    (piece[at + headBytes] ?? 0) * 512 + (getU32(piece, at) > 1 ? (piece[at + headBytes + 1] ?? 0) : 256)
+  const kind = kindAt(start)
+  let end = start
+  while (end < piece.length && kindAt(end) === kind) end += headBytes + getU32(piece, end) + getU32(piece, end + 4)
+  return end
+}
+
 async function spoolPiece(files: SpoolFiles, state: SpooledState, piece: Uint8Array): Promise<void> {
-  const groups = new Map<string, KvEntry[]>()
-  for (const record of recordsFrom(piece, 0)) {
-    if (treatmentOf(record.key) === 'dropped') continue
-    const letter = letterOf(record.key)
-    if (letter === 'A') state.timeMs = decode(appliedRecord, record.value).timeMs
-    if (letter === 'X') state.masterKeyCheck = decode(accessRecord, record.value).masterKeyCheck
-    const group = groups.get(letter)
-    if (group === undefined) groups.set(letter, [record])
-    else group.push(record)
-  }
-  for (const [letter, records] of groups) {
+  for (let at = 0; at < piece.length; ) {
+    const end = endOfKind(piece, at)
+    const records = piece.subarray(at, end)
+    at = end
+    const [first] = recordsFrom(records, 0)
+    if (first === undefined || treatmentOf(first.key) === 'dropped') continue
+    const letter = letterOf(first.key)
+    if (letter === 'A') state.timeMs = decode(appliedRecord, first.value).timeMs
+    if (letter === 'X') state.masterKeyCheck = decode(accessRecord, first.value).masterKeyCheck
     const spool = state.spools.get(letter) ?? new Spool(files)
     state.spools.set(letter, spool)
-    await spool.add(records)
+    await spool.addEncoded(records)
   }
 }

@@ -8,7 +8,7 @@ import { joined, Marks } from '../../../src/archive/image/marks.ts'
 import { treatmentOf } from '../../../src/archive/image/prefixes.ts'
 import { volumeText } from '../../../src/archive/image/records.ts'
 import { Spool, SpoolFiles } from '../../../src/archive/image/spool.ts'
-import { emptyBytes, toHex, utf8 } from '../../../src/base/bytes.ts'
+import { toHex, utf8 } from '../../../src/base/bytes.ts'
 import { feedHead, feedKeys } from '../../../src/core/meta/feed/schema.ts'
 import { jobKeys, jobSettingsRecord, jobTableRecord } from '../../../src/core/meta/jobs/schema.ts'
 import { keyParts, keys } from '../../../src/core/meta/schema/keys.ts'
@@ -165,12 +165,12 @@ describe('the image of a point', () => {
     const divisors = Array.from({ length: 25 }, (_, i) => i + 2)
     for (const divisor of divisors) {
       await marks.collect(each([records.toReversed()]), ({ key }, mark) => {
-        if (keyParts.chunk(key) % divisor === 0) mark(key.subarray(1), emptyBytes)
+        if (keyParts.chunk(key) % divisor === 0) mark(key, 1)
       })
     }
     const spool = await Spool.of(files, each([records]))
     const counts: number[] = []
-    await all(joined(spool, marks.sorted(), (_record, references) => void counts.push(references)))
+    await all(joined(spool, [marks], (_record, references) => void counts.push(references)))
     expect(counts).to.eql(records.map((_, i) => divisors.filter((divisor) => i % divisor === 0).length))
     for (const file of scratch.stored.values()) file[100]! ^= 1
     expect(await all(spool).catch((error: unknown) => error)).to.include({ code: 'CORRUPT' })

@@ -11,7 +11,7 @@ const blockBytes: number = 512 * 1024
 /** The lengths of key and value, as in the pieces of a backup. */
 export const headBytes = 8
 const sumBytes = 8
-const batchRecords = 1024
+export const batchRecords = 1024
 
 /** The scratch files of one image. Their checksums keep a failing disk's damage out of the point. */
 export class SpoolFiles {

@@ -1,17 +1,18 @@
 /** Derives a run's tables from those of the previous point, and finds the chunks that they lack. */
 
-import { compareBytes, equalBytes, getU64 } from '../../base/bytes.ts'
+import { compareBytes, concatBytes, equalBytes, getU64, putU32 } from '../../base/bytes.ts'
 import { decodeLocation, decodePack, encodeLocation, encodePack, type PackUse } from '../../core/archive/records.ts'
 import type { PageChunk } from '../../core/meta/schema/records.ts'
 import type { KvEntry } from '../../ports/kv.ts'
-import { Marks } from '../image/marks.ts'
-import { batchRecords, SpoolFiles } from '../image/spool.ts'
+import { batchRecords, Spool, SpoolFiles } from '../image/spool.ts'
 import type { Image } from '../image/take.ts'
 import { damageOnly } from '../store/encrypted-files.ts'
+import { overlay } from '../table/merge.ts'
 import type { Archive, ArchiveEnv, ArchiveWriter, Batches, FileRef, StoredChunk, TableRef } from '../types.ts'
 import type { RunOptions, Tables } from './types.ts'
 
 const tallyPacksMax = 32_768
+const tallyRunsMax = 32
 /** Rewriting must not delay a point for long. */
 const rewriteMax = { packs: 4096, bytes: 4 * 2 ** 30, seconds: 600 }
 
@@ -72,11 +73,13 @@ async function* withLocations<T>(
 
 /** Sums the used bytes of each pack. Partial sums are sorted in scratch, because there may be millions of packs. */
 class PackTally {
-  readonly #sorter: Marks
+  readonly #files: SpoolFiles
+  #runs: Spool[] = []
+  #spills = 0
   readonly #recent = new Map<string, { readonly pack: FileRef; usedBytes: number }>()
 
   constructor(files: SpoolFiles) {
-    this.#sorter = new Marks(files)
+    this.#files = files
   }
 
   add({ pack, length }: StoredChunk): void {
@@ -87,16 +90,25 @@ class PackTally {
 
   async spillAbove(packs: number): Promise<void> {
     if (this.#recent.size <= packs) return
+    // The suffix keeps the partial sums of a pack apart in the merge.
+    const suffix = new Uint8Array(4)
+    putU32(suffix, 0, this.#spills++)
     const entries = Array.from(this.#recent.values(), encodePack)
+      .map(({ key, value }) => ({ key: concatBytes([key, suffix]), value }))
+      .sort((a, b) => compareBytes(a.key, b.key))
     this.#recent.clear()
-    await this.#sorter.collect(inBatches(entries), ({ key, value }, mark) => mark(key, value))
+    const runs = this.#runs
+    if (runs.push(await Spool.of(this.#files, inBatches(entries))) < tallyRunsMax) return
+    this.#runs = [await Spool.of(this.#files, overlay(runs))]
+    for (const run of runs) await run.remove()
   }
 
   async *sorted(): Batches<KvEntry> {
     await this.spillAbove(0)
     const sums: PackUse[] = []
-    for await (const batch of this.#sorter.sorted()) {
-      for (const { pack, usedBytes } of batch.map(decodePack)) {
+    for await (const batch of overlay(this.#runs)) {
+      for (const { key, value } of batch) {
+        const { pack, usedBytes } = decodePack({ key: key.subarray(0, -4), value })
         const before = sums.at(-1)?.pack.name === pack.name ? sums.pop() : undefined
         sums.push({ pack, usedBytes: usedBytes + (before?.usedBytes ?? 0) })
       }

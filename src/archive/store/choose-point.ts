@@ -1,3 +1,5 @@
+/** Chooses the point to restore. A missing master key never leads to an older point without notice. */
+
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { ListedPoint, PointList } from '../types.ts'

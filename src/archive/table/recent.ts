@@ -1,3 +1,5 @@
+/** The memory cache of table readers, bounded by its number of entries. */
+
 import { isDamage } from '../store/encrypted-files.ts'
 
 /** The most recently used results of reading immutable files. Concurrent readers share one load. */

@@ -1,6 +1,7 @@
 /** The reads, writes and multipart uploads of a simulated bucket. */
 
 import { toHex } from '../../base/bytes.ts'
+import { parseDate } from '../../core/auth/dates.ts'
 import { childrenOf, readDocument, textOf, unquoted } from '../../core/s3/client/document.ts'
 import { base64Of } from '../../core/s3/client/writes.ts'
 import { legalHoldStatus } from '../../core/s3/objects/lock.ts'
@@ -24,7 +25,7 @@ function fieldsOf({ headers }: MemoryRequest): VersionFields {
 }
 
 function retentionOf(mode: string | undefined, until = ''): MemoryVersion['retention'] {
-  return mode === 'COMPLIANCE' || mode === 'GOVERNANCE' ? { mode, untilMs: Date.parse(until) } : undefined
+  return mode === 'COMPLIANCE' || mode === 'GOVERNANCE' ? { mode, untilMs: parseDate(until) } : undefined
 }
 
 function setRetention(bucket: MemoryBucket, version: MemoryVersion, { body }: MemoryRequest): Answer {

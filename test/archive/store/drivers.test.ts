@@ -1,3 +1,5 @@
+/** The real compressor and scratch folder. */
+
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

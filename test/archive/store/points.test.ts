@@ -1,3 +1,5 @@
+/** Points, packs and their keys, with the files in memory. */
+
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { expect } from 'chai'

@@ -1,3 +1,5 @@
+/** Versions, locks and the probe, against the simulated S3 store. */
+
 import { expect } from 'chai'
 import { openArchive } from '../../../src/archive/store/open.ts'
 import type { Archive } from '../../../src/archive/types.ts'

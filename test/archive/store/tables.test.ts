@@ -1,3 +1,5 @@
+/** Differences, lookups, the cache and damaged files of tables. */
+
 import { randomBytes } from 'node:crypto'
 import { expect } from 'chai'
 import fc from 'fast-check'

@@ -3,6 +3,7 @@
 import { utf8 } from '../../../base/bytes.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Retention, Tags } from '../../../model/objects/attributes.ts'
+import { formatDate } from '../../auth/dates.ts'
 import { type Described, describingHeaders } from '../objects/metadata.ts'
 import { byteText, uriEncode } from '../request/uri.ts'
 import { element, inQuotes, root } from '../xml.ts'
@@ -30,13 +31,13 @@ export function newObjectHeaders(object: NewObject): Record<string, string> {
   if (object.encrypts === true) headers['x-amz-server-side-encryption'] = 'AES256'
   if (object.lock !== undefined) {
     headers['x-amz-object-lock-mode'] = object.lock.mode
-    headers['x-amz-object-lock-retain-until-date'] = new Date(object.lock.untilMs).toISOString()
+    headers['x-amz-object-lock-retain-until-date'] = formatDate(object.lock.untilMs)
   }
   return headers
 }
 
 export function retentionBody({ mode, untilMs }: Retention): Uint8Array {
-  const until = element('RetainUntilDate', new Date(untilMs).toISOString())
+  const until = element('RetainUntilDate', formatDate(untilMs))
   return utf8(root('Retention', [element('Mode', mode), until]).markup)
 }
 

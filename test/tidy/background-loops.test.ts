@@ -16,15 +16,16 @@ const exempt: Readonly<Record<string, string>> = {
     sdk/volumes/engine/shortage.ts sdk/volumes/engine/writes.ts sdk/volumes/open-volume.ts sdk/volumes/outages.ts
     sdk/wan/ sdk/write/ storage/combine/ storage/copy/ storage/engine/space/write-budget.ts
     storage/heartbeat/orders.ts storage/rpc/
-    sdk/fsck/ sdk/rewind/ meta/control/disks/node-disks.ts meta/control/members/first-attach.ts`,
+    sdk/fsck/ sdk/rewind/ meta/control/disks/node-disks.ts meta/control/members/first-attach.ts
+    replication/archive/admin/ sdk/refill/`,
   'It is a step of a task that another file records.': `
     replication/flow/ replication/jobs/lease.ts replication/migration/ replication/offsite/ replication/s3/
     replication/webhook/ server/journal/writer.ts storage/engine/space/hole-puncher.ts
-    main/supervisor/node-process.ts server/backups/pace.ts`,
+    main/supervisor/node-process.ts server/backups/pace.ts archive/job/ archive/run/`,
   'It ends with a start, a stop or a restore, which reports its own result.': `
     main/node/storage-node.ts main/process/exit.ts main/server/apply-file.ts main/server/checks/ main/server/setup/
     meta/meta.ts meta/peers/formation.ts server/enrollment/clock-skew.ts server/enrollment/join.ts
-    server/restore/follow-restore.ts server/start/await-disk.ts server/start/machine.ts`,
+    server/restore/follow-restore.ts server/start/await-disk.ts server/start/machine.ts archive/restore/`,
   'Its failure shows as a process or a disk that is down.': `
     main/gateway/worker.ts main/gateway/workers.ts meta/peers/transport.ts meta/raft/ticker.ts
     meta/state/write-back-buffer.ts server/enrollment/member-search.ts storage/engine/health/monitored-io.ts

@@ -41,6 +41,8 @@ export class Scheduler {
   readonly #rehearsesFromMs: number
   #spec: ArchiveSpec
   #state: ArchiveState
+  /** The check values of the master key: now, and at the start of the last point. */
+  readonly #keys: { now?: string | undefined; tried?: string | undefined } = {}
 
   constructor(run: JobRun, bodies: TaskBodies) {
     const saved = archiveStateOf(run.job)
@@ -81,6 +83,8 @@ export class Scheduler {
   async #serve(queue: readonly ArchiveTask[], signal: AbortSignal): Promise<void> {
     const { clock } = this.#run.env
     for (let turns = queue; !signal.aborted; ) {
+      if (queue.includes('point'))
+        this.#keys.now = (await this.#run.store.admin.masterKey.status({ signal })).check ?? undefined
       const nowMs = await this.#nowMs(signal)
       const waits = turns.map((task) => this.#dueInMs(task, nowMs))
       const due = turns[waits.findIndex((waitMs) => waitMs <= 0)]
@@ -98,6 +102,9 @@ export class Scheduler {
   }
 
   #dueInMs(task: ArchiveTask, nowMs: number): number {
+    // A new master key opens the archive only once a point was made under it.
+    const known = [undefined, this.#keys.tried, this.#state.newest?.masterKeyCheck]
+    if (task === 'point' && !this.#spec.readOnly && !known.includes(this.#keys.now)) return 0
     const waitMs = dueInMs(task, this.#spec, this.#state, nowMs)
     if (task !== 'rehearsal' || isRequested(task, this.#spec, this.#state)) return waitMs
     return Math.max(waitMs, this.#rehearsesFromMs - this.#run.env.clock.monotonicMs())
@@ -107,6 +114,7 @@ export class Scheduler {
     const { env } = this.#run
     const request = this.#spec.requests[task] ?? 0
     const before = this.#state.runs?.[task]
+    if (task === 'point') this.#keys.tried = this.#keys.now
     const error = await this.#attempt(task, signal)
     // An interrupted task has not failed. The next holder of the lease repeats it.
     throwIfAborted(signal)

@@ -3,11 +3,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { getJobName, type GetSpec, getStateOf, newGetJob } from '../../model/archive/get.ts'
-import { archiveJobName, archiveNameDefault } from '../../model/archive/spec.ts'
 import { type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import { archivePeer } from '../../model/replication/pairing.ts'
+import { findArchive } from '../../replication/archive/admin/operator.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showName, showTime } from '../format.ts'
 import type { Progress } from '../progress.ts'
@@ -18,7 +18,7 @@ const unheldPolls = 120
 interface GetFlags extends CommonOptions {
   readonly into?: string
   readonly cancel?: string
-  readonly name: string
+  readonly name?: string
   readonly volume?: boolean
 }
 
@@ -32,7 +32,6 @@ function ignoring(...codes: ErrorCode[]): (error: unknown) => undefined {
 /** Repeating the command joins its job. */
 async function start({ store, limits }: Run, into: string, spec: GetSpec): Promise<void> {
   const { jobs } = store.admin
-  await jobs.get(archiveJobName(spec.archive), limits)
   const wanted = newGetJob(into, spec)
   const job = (await jobs.create(wanted, limits).catch(ignoring('ALREADY_EXISTS'))) ?? (await jobs.get(wanted, limits))
   if (job.spec === wanted.spec) return
@@ -110,11 +109,11 @@ async function cancel(run: Run, into: string): Promise<void> {
 export function addGetCommand(group: Command, surroundings: Surroundings): void {
   withCommon(group.command('get'))
     .description('bring a bucket, a prefix or a volume of a point back under a new name')
-    .argument('[point]', 'an id from "archive ls", a time in ISO 8601, or "latest"')
+    .argument('[point]', 'an id that "archive ls" shows, a time in ISO 8601, or "latest"')
     .argument('[source]', 'BUCKET, BUCKET/PREFIX, VOLUME or VOLUME@SNAPSHOT')
     .option('--into <new>', 'the bucket or volume to create')
     .option('--volume', 'take the volume if a bucket has the same name')
-    .option('--name <name>', 'the archive', archiveNameDefault)
+    .option('--name <name>', 'which archive (default: main)')
     .option('--cancel <new>', 'stop the job that fills this bucket or volume')
     .addHelpText(
       'after',
@@ -125,14 +124,17 @@ export function addGetCommand(group: Command, surroundings: Surroundings): void 
       ),
     )
     .action((point: string | undefined, source: string | undefined, flags: GetFlags) => {
-      const { into, cancel: cancelled, name: archive } = flags
+      const { into, cancel: cancelled, name } = flags
       if (cancelled !== undefined && (point ?? into) === undefined) {
         return runWithStore(surroundings, flags, (run) => cancel(run, cancelled))
       }
       if (cancelled !== undefined || point === undefined || source === undefined || into === undefined) {
         throw new StoreError('USAGE', 'give a point, a source and --into, or only --cancel')
       }
-      const spec = { archive, point, source, isVolume: flags.volume === true }
-      return runWithStore(surroundings, flags, (run) => get(run, into, spec))
+      const spec = { point, source, isVolume: flags.volume === true }
+      return runWithStore(surroundings, flags, async (run) => {
+        const archive = await findArchive({ store: run.store, name, signal: run.limits.signal })
+        await get(run, into, { archive: archive.name, ...spec })
+      })
     })
 }

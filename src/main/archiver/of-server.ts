@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { diskIdentityName } from '../../model/identity-names.ts'
-import { unlessHung } from '../node/disks/hung-disks.ts'
+import { readGuarded } from '../node/disks/hung-disks.ts'
 import { archiverArguments, type Layout } from '../server/child-arguments.ts'
 import type { ArchiverStart } from '../supervisor/jobs.ts'
 import { scratchFolderName } from './scratch-folders.ts'
@@ -23,7 +23,7 @@ async function freeBytes(disk: string): Promise<number> {
 
 /** The first disk that is not much fuller than the others. So the cache mostly stays in place, also over a restart. */
 async function chooseDisk(disks: readonly string[], current: string | undefined): Promise<string> {
-  const free = await Promise.all(disks.map((disk) => unlessHung(disk, () => freeBytes(disk)).catch(() => 0)))
+  const free = await Promise.all(disks.map((disk) => readGuarded(disk, () => freeBytes(disk)).catch(() => 0)))
   const above = (share: number): string[] => disks.filter((_, index) => (free[index] ?? 0) > share * Math.max(...free))
   const chosen = above(0.1).find((disk) => disk === current) ?? above(0.5)[0]
   if (chosen === undefined)

@@ -152,9 +152,11 @@ requires('minio').describe('long: the commands of the archive', () => {
     expect((await machine('d').stop())?.code).to.equal(0)
   })
 
-  it('tells of a rotated key, and the new key opens all points', async () => {
+  it('makes a point after a key rotation, and the new key opens all points', async () => {
     await machine('a').ok(`master-key rotate ${machine.path('new-key')}`)
-    await ok('run --wait')
+    await machine('a').withStore((store) =>
+      until('a point has the new key', async () => (await archivesOf(store).status())[0]?.keyChanged),
+    )
     expect(await machine('a').ok('status')).to.include('ARCHIVE_KEY_CHANGED')
     expect(await ok(`ls --from ${url} --master-key-file ${machine.path('new-key')}`)).to.equal(await ok('ls'))
   })

@@ -1,5 +1,9 @@
+<<<<<<< HEAD
 /** Chooses the point to restore. A missing master key never leads to an older point without notice. */
 
+=======
+import { parseDate } from '../../core/auth/dates.ts'
+>>>>>>> 68cb6c5a (Test restores beside survivors, after a rotation and from separate nodes)
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { ListedPoint, PointList } from '../types.ts'
@@ -12,7 +16,12 @@ function cannotRead({ id, keyCheck }: PointList['unreadable'][number], advice = 
 
 function timeOf(wanted: string | number): number {
   if (typeof wanted === 'number') return wanted
-  return /^\d{4}-\d\d-\d\d/.test(wanted) ? Date.parse(wanted) : Number.NaN
+  if (!/^\d{4}-\d\d-\d\d/.test(wanted)) return Number.NaN
+  const timeMs = parseDate(wanted)
+  // Points are listed in whole seconds, and the listed time must choose that point.
+  if (!Number.isNaN(timeMs)) return wanted.includes('.') ? timeMs : timeMs + 999
+  const advice = 'give it with its zone, such as 2030-01-31T12:00:00Z'
+  throw new StoreError('INVALID_ARGUMENT', `the time ${quote(wanted)} is not valid: ${advice}`)
 }
 
 /** The point with this id, or the newest one up to this time (ISO 8601 or milliseconds), or the newest. Never a draft. */

@@ -92,6 +92,9 @@ describe("an archive's points and packs", () => {
       'p1',
       'p2',
     ])
+    const inSecond = list.points.map((one) => ({ ...one, image: { ...one.image, timeMs: one.image.timeMs + 500 } }))
+    expect(choosePoint({ ...list, points: inSecond }, '1970-01-01T01:00:02+01:00').id).to.equal('p2')
+    expect(() => choosePoint(list, '1970-01-01 00:00:02')).to.throw('with its zone')
     expect(() => choosePoint(list, 'draft')).to.throw('has no point')
     expect(() => choosePoint(list, 'junk')).to.throw('is damaged')
     const newer = randomBytes(32)

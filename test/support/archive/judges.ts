@@ -3,12 +3,13 @@
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { metaIdentityIn } from '../../../src/main/server/meta-member.ts'
 import type { Credentials } from '../../../src/model/access/security.ts'
 import { content } from '../content.ts'
 import { crash, run, systemPrograms } from '../nbd-programs/gateways.ts'
 import { boto3, python } from '../peers/migration.ts'
 import type { Peer } from '../peers/peers.ts'
-import { type Running, spawnCli, spawnProgram, until } from '../processes.ts'
+import { type Running, runCli, spawnCli, spawnProgram, until } from '../processes.ts'
 import { requires } from '../requires.ts'
 import { expectStored, s3Load, type TestMachine, testMachines } from '../server/machines.ts'
 import { succeeds } from '../server/restore.ts'
@@ -35,8 +36,9 @@ class Story {
     this.#isCoded = isCoded
   }
 
-  machines(age: 'old' | 'new'): TestMachine[] {
-    return (this.#isCoded ? [1, 2, 3] : [1]).map((number) => this.machine(`${age}${number}`))
+  /** The restored cluster has the names and addresses of the original. */
+  get machines(): TestMachine[] {
+    return (this.#isCoded ? ['a', 'b', 'c'] : ['a']).map((name) => this.machine(name))
   }
 
   flagsOf({ disk }: TestMachine): string[] {
@@ -105,6 +107,40 @@ class Story {
   }
 }
 
+function defineGrowth(story: Story): void {
+  const { machine } = story
+
+  it('refuses a surviving machine, which keeps its metadata and its disks', async () => {
+    const survivor = machine('c')
+    const holdings = async (): Promise<unknown> => {
+      const { stdout } = await succeeds(runCli(['storage', 'inspect', `${survivor.disk}-1`, '--json']))
+      const { inIndex } = (JSON.parse(stdout) as { chunks: { inIndex: number } }).chunks
+      expect(inIndex).to.be.above(0)
+      return [inIndex, await metaIdentityIn(survivor.dir)]
+    }
+    const before = await holdings()
+    survivor.launch()
+    await until('it has tried for a while', () => survivor.running.output().includes('is not ready yet'))
+    await s3Load(machine('a'), 'load').stop()
+    const { meta, nodes } = await machine('a').withStore(({ admin }) => admin.status())
+    expect([meta.length, nodes.length]).to.eql([1, 1])
+    await survivor.stop()
+    expect(await holdings()).to.eql(before)
+    survivor.erase()
+  })
+
+  it('rule 4: raises the replicas when machines join, and codes the data again', async () => {
+    const first = machine('a')
+    writeFileSync(machine.path('token'), await first.ok('token create'))
+    for (const one of story.machines.slice(1))
+      await one.start([...story.flagsOf(one), ...first.joinFlags(machine.path('token'))])
+    await story.untilChunk(first, ({ replicas }) => replicas.length >= 3)
+    await first.ok('deletes resume --yes')
+    await story.untilChunk(first, ({ stripeDetails }) => stripeDetails !== undefined)
+    await first.ok('fsck --deep')
+  })
+}
+
 function defineTests({ start, isCoded = false }: Scenario): void {
   let site: ArchiveSite
   after(() => Promise.all([story.stopPrograms(), site.peer.stop()]))
@@ -117,8 +153,8 @@ function defineTests({ start, isCoded = false }: Scenario): void {
   before(async () => {
     mkdirSync(machine.path('store'))
     site = new ArchiveSite(await start(machine.path('store')), machine.path('master.key'))
-    const first = machine('old1')
-    for (const one of story.machines('old'))
+    const first = machine('a')
+    for (const one of story.machines)
       await one.start([...story.flagsOf(one), ...(one === first ? ['--init'] : first.joinFlags())])
     if (isCoded) await first.untilHealthy(3)
     await story.fill(first)
@@ -126,7 +162,7 @@ function defineTests({ start, isCoded = false }: Scenario): void {
   })
 
   it('rule 2: archives under load, and puts no name or plain byte into the store', async () => {
-    const first = machine('old1')
+    const first = machine('a')
     const load = s3Load(first, 'load')
     await site.add(first, '--exclude cache')
     await first.ok('archive run --wait')
@@ -134,9 +170,10 @@ function defineTests({ start, isCoded = false }: Scenario): void {
     const laterLoad = s3Load(first, 'load')
     await first.ok('archive run --wait')
     await laterLoad.stop()
-    for (const one of story.machines('old')) await one.kill()
+    for (const one of story.machines.slice(0, 2)) await one.kill()
+    await story.machines[2]?.stop()
     await story.stopPrograms()
-    for (const one of story.machines('old')) one.erase()
+    for (const one of story.machines.slice(0, 2)) one.erase()
     files = await site.files()
     expect([...files.values()].reduce((sum, { length }) => sum + length, 0)).to.be.above(25_000_000)
     for (const [name, bytes] of files) {
@@ -146,7 +183,7 @@ function defineTests({ start, isCoded = false }: Scenario): void {
   })
 
   it('rule 8: restores versions, locks, users, settings, encrypted objects and uploads', async () => {
-    const first = machine('new1')
+    const first = machine('a')
     const { stdout } = await succeeds(site.restore(first, ...story.flagsOf(first)).ended)
     expect(stdout).to.match(/left out.*cache/)
     await first.startAsUnit()
@@ -163,24 +200,14 @@ function defineTests({ start, isCoded = false }: Scenario): void {
   })
 
   it('attaches the volume that was attached, with an intact filesystem', async () => {
-    const uri = await story.nbdUri(machine('new1'))
+    const uri = await story.nbdUri(machine('a'))
     await run('qemu-img', 'compare', '-f', 'raw', '-F', 'raw', machine.path('ext4.raw'), uri)
     await run('qemu-img', 'convert', '-f', 'raw', '-O', 'raw', uri, machine.path('restored.raw'))
     await run('e2fsck', '-fn', machine.path('restored.raw'))
     await run('qemu-io', '-f', 'raw', '-c', 'write -P 7 0 64k', '-c', 'flush', '-c', 'read -P 7 0 64k', uri)
   })
 
-  if (isCoded) {
-    it('rule 4: raises the replicas when machines join, and codes the data again', async () => {
-      const [first, ...others] = story.machines('new') as [TestMachine, ...TestMachine[]]
-      writeFileSync(machine.path('token'), await first.ok('token create'))
-      for (const one of others) await one.start([...story.flagsOf(one), ...first.joinFlags(machine.path('token'))])
-      await story.untilChunk(first, ({ replicas }) => replicas.length >= 3)
-      await first.ok('deletes resume')
-      await story.untilChunk(first, ({ stripeDetails }) => stripeDetails !== undefined)
-      await expectStored(others[0]!, 'load', acknowledged.slice(0, 11))
-    })
-  }
+  if (isCoded) defineGrowth(story)
 
   it("rule 8: has changed none of the original's files", async () => {
     const now = await site.files()

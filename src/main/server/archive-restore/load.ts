@@ -25,7 +25,7 @@ import type { CheckedStart } from '../checks/start.ts'
 import { metaDirectory } from '../child-arguments.ts'
 import { MetaMember } from '../meta-member.ts'
 import { joinOwnCluster } from '../setup/first-member.ts'
-import { inEmptyDirectory, newAuthority } from '../setup/init.ts'
+import { addUsers, inEmptyDirectory, newAuthority } from '../setup/init.ts'
 import { type Setup, setupOf } from '../setup/join.ts'
 
 /** The name of the read-only archive from which the cluster refills. */
@@ -51,14 +51,14 @@ function roomOf(env: ArchiveEnv, path: string): Promise<Room> {
 
 /** The commands on this machine need an admin key, and further machines need the CA. */
 async function addAdministrator(
-  { access, admin }: Store,
+  store: Store,
   { layout, signal }: Setup,
   { cert: ca, key: caKey }: CertificateAndKey,
 ): Promise<string> {
-  const name = `admin-${randomBytes(3).toString('hex')}`
-  const { accessKeyId: adminKeyId } = await access.users.add(name, { policies: ['admin'], signal })
-  await admin.authority.import({ ca, caKey, adminKeyId, certificateMs: layout.settings.certificateMs, signal })
-  return name
+  const suffix = `-${randomBytes(3).toString('hex')}`
+  const keyIds = await addUsers(store, undefined, signal, suffix)
+  await store.admin.authority.import({ ca, caKey, ...keyIds, certificateMs: layout.settings.certificateMs, signal })
+  return `admin${suffix} and s3${suffix}`
 }
 
 async function joinRestored(source: Source, setup: Setup, restored: RestoredPoint, metaId: string): Promise<void> {
@@ -69,7 +69,7 @@ async function joinRestored(source: Source, setup: Setup, restored: RestoredPoin
   const authority = restored.authority ?? (await newAuthority())
   await joinOwnCluster(setup, { authority, metaId }, async (store) => {
     if (!restored.hasAdminKey)
-      warn(`added the user ${await addAdministrator(store, setup, authority)}, because the servers need an admin key`)
+      warn(`added the users ${await addAdministrator(store, setup, authority)}, because the servers need an admin key`)
     const job = newArchiveJob(sourceName, access, { readOnly: true, restoredPoint: point.id })
     await store.admin.jobs.create(job, { signal })
     if (!source.refillsNow) await store.admin.jobs.change(job, { paused: true }, { signal })

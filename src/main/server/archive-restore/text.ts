@@ -41,8 +41,13 @@ export function choiceLines({ points, unreadable }: PointList, point: ListedPoin
   return lines
 }
 
+/** Read before the command becomes the directory's owner. */
+const isBySudo = process.geteuid?.() === 0 || process.env['SUDO_UID'] !== undefined
+
+/** A start as root would leave files that the owner cannot read. */
 export function startCommand(dir: string): string {
-  return `${typedCommand()} server --data ${shellWord(dir)}`
+  const uid = process.geteuid?.() ?? 0
+  return `${isBySudo && uid !== 0 ? `sudo -u '#${uid}' ` : ''}${typedCommand()} server --data ${shellWord(dir)}`
 }
 
 function missingLines({ objects: { count, names } }: MissingData): string[] {
@@ -70,7 +75,7 @@ function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: 
       'Expiry and the end of locks are held at the time of the point. To let all that is due expire:',
       'clock confirm --yes',
     ],
-    ['Deletes are held, so no space is freed and no data is erasure-coded. To release them:', 'deletes resume'],
+    ['Deletes are held, so no space is freed and no data is erasure-coded. To release them:', 'deletes resume --yes'],
     ['This cluster has no archive of its own. Add one, with another bucket or prefix:', 'archive add --to URL/BUCKET'],
   ].filter((step) => step !== false)
   return [

@@ -39,14 +39,15 @@ async function remove(dir: string, names: readonly string[]): Promise<void> {
 }
 
 /** Without `rootKey`, applications get a key that cannot manage the cluster. */
-async function addUsers(
+export async function addUsers(
   { access }: Store,
   rootKey: Credentials | undefined,
   signal: AbortSignal,
+  suffix = '',
 ): Promise<{ adminKeyId: string; s3KeyId: string }> {
   const [admin, s3] = await Promise.all([
-    access.users.add('admin', { policies: ['admin'], credentials: rootKey, allowShortSecret: true, signal }),
-    rootKey ?? access.users.add('s3', { policies: ['readwrite'], signal }),
+    access.users.add(`admin${suffix}`, { policies: ['admin'], credentials: rootKey, allowShortSecret: true, signal }),
+    rootKey ?? access.users.add(`s3${suffix}`, { policies: ['readwrite'], signal }),
   ])
   return { adminKeyId: admin.accessKeyId, s3KeyId: s3.accessKeyId }
 }

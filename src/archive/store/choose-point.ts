@@ -1,9 +1,6 @@
-<<<<<<< HEAD
 /** Chooses the point to restore. A missing master key never leads to an older point without notice. */
 
-=======
 import { parseDate } from '../../core/auth/dates.ts'
->>>>>>> 68cb6c5a (Test restores beside survivors, after a rotation and from separate nodes)
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { ListedPoint, PointList } from '../types.ts'

@@ -9,6 +9,8 @@ import { startUp } from '../../support/local-cluster.ts'
 import { startMinio } from '../../support/peers/peers.ts'
 import { cliPath, spawnProgram, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
+import { needsFaketime, setClock } from '../../support/server/clocks.ts'
+import { untilFinding } from '../../support/server/disks.ts'
 import { contentOf, expectStored, testMachines } from '../../support/server/machines.ts'
 import { loseMeta, succeeds, untilMembers, untilStored } from '../../support/server/restore.ts'
 import { type Receiver, startReceiver } from '../../support/webhook-receiver.ts'
@@ -112,6 +114,32 @@ requires('minio').describe('long: the originals and machines of a restore from t
       expect(stdout).to.include(`sudo -u '#${user}'`)
       const names = readdirSync(dir, { recursive: true, encoding: 'utf8' })
       expect(names.filter((name) => statSync(join(dir, name)).uid !== user)).to.eql([])
+    },
+  )
+
+  requires(needsFaketime).it(
+    'rule 8: expires nothing that became due after an old point, until it is told to',
+    async () => {
+      const [old, target] = [machine('past'), machine('present')]
+      await old.start(
+        ['--init', '--single', '--master-key-file', site.keyFile],
+        setClock(machine.path('clock'), '-20d'),
+      )
+      await old.withStore((store) => store.put('photos', 'due-0', contentOf('due-0')))
+      const rule = { ID: 'old', Status: 'Enabled', Filter: {}, Expiration: { Days: 5 } }
+      await old.ok('bucket lifecycle photos -', JSON.stringify({ Rules: [rule] }))
+      await old.ok('master-key export')
+      await succeeds(site.cli(old, `add --to ${site.url}/past`))
+      await old.ok('archive run --wait')
+      await old.stop()
+      await succeeds(site.restore(target, '--single', '--from', `${site.url}/past`).ended)
+      await target.startAsUnit()
+      await untilFinding(target, 'CLOCK_UNCONFIRMED')
+      await expectStored(target, 'photos', ['due-0'])
+      await target.ok('clock confirm --yes')
+      await target.ok('deletes resume --yes')
+      await until('the object expires', async () => (await target.s3('HEAD', '/photos/due-0')).status === 404)
+      await target.stop()
     },
   )
 

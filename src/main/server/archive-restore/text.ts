@@ -72,10 +72,13 @@ function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: 
     ],
     outcome.suspendedAlerts > 0 && ['Alerts are suspended. Unless this is a trial:', 'alert resume'],
     [
-      'Expiry and the end of locks are held at the time of the point. To let all that is due expire:',
+      'Locks and expiry count from the time of the point. If the clock of this machine is right:',
       'clock confirm --yes',
     ],
-    ['Deletes are held, so no space is freed and no data is erasure-coded. To release them:', 'deletes resume --yes'],
+    [
+      'Deletes are held, so nothing expires, is freed or is erasure-coded. When you have checked the data:',
+      'deletes resume --yes',
+    ],
     ['This cluster has no archive of its own. Add one, with another bucket or prefix:', 'archive add --to URL/BUCKET'],
   ].filter((step) => step !== false)
   return [

@@ -61,6 +61,8 @@ export interface WriteOptions {
 }
 
 export interface ArchiveWriter {
+  /** False if the file is to be avoided, or if the point's master key would not open it. */
+  mayInherit(file: FileRef): boolean
   /** Stores the chunks' bytes one after another. */
   pack(chunks: readonly Uint8Array[]): Promise<FileRef>
   /** `records` is the whole new content. Sends what differs from `previous`, and merges runs to keep them few. */

@@ -12,11 +12,12 @@ import { Pacer } from '../../sdk/wan/pacer.ts'
 import { affectedObjects } from '../image/affected.ts'
 import type { Image } from '../image/take.ts'
 import { markedFiles } from '../prune/marks.ts'
+import { wrongKey } from '../store/keys.ts'
 import type { ArchiveEnv, ArchiveWriter, Point } from '../types.ts'
 import { withClaimedImage } from './claim.ts'
 import { Locks } from './locks.ts'
 import { sendPacks, Shortfall } from './packs.ts'
-import { halfDeadPacks, inherit, lackingChunks, type SentPack, withPacks } from './tables.ts'
+import { halfDeadPacks, inherit, lackingChunks, missingPacks, type SentPack, withPacks } from './tables.ts'
 import type { RunOptions, RunProgress, Tables } from './types.ts'
 
 const draftEveryMs = 5 * 60_000
@@ -67,7 +68,7 @@ class Run {
     return withClaimedImage(this.#env, this.#options, async (image) => {
       this.#report({ phase: 'tables' })
       const writer = this.#writer(image, () => this.#locks.nextDate())
-      const from = { writer, image, previous: this.#tables, avoided: this.#avoided }
+      const from = { writer, image, previous: this.#tables }
       const { tables, storedBytes } = await inherit(this.#env, this.#options, from)
       this.#tables = tables
       const totalBytes = image.head.bytes - storedBytes
@@ -219,13 +220,20 @@ class Run {
 
 /** Must not run beside a pruning of the same archive. */
 export async function makePoint(env: ArchiveEnv, options: RunOptions): Promise<Point> {
-  const { points } = await options.archive.points()
+  const { points, unreadable } = await options.archive.points()
   const previous = points.at(-1)
+  const needed = unreadable.findLast(({ keyCheck }) => keyCheck !== undefined)?.keyCheck
+  // Starting again would send everything, and begin a second sequence of points.
+  if (previous === undefined && needed !== undefined) {
+    const ways = "add it to this machine's master key file, or add an archive with another prefix"
+    throw wrongKey(`the archive's points need the master key with the check value ${needed}: ${ways}`)
+  }
+  const missing = await missingPacks(options.archive, previous?.packs ?? [])
   const avoided = await markedFiles(options.archive)
   // Only a point stays in the store until its successor is complete, to supply chunks that the cluster has lost.
   const halfDead =
     previous === undefined || previous.state === 'draft' ? [] : await halfDeadPacks(options, previous.packs)
-  for (const name of [...options.damaged, ...halfDead]) avoided.add(name)
+  for (const name of [...options.damaged, ...missing, ...halfDead]) avoided.add(name)
   const run = new Run(env, options, points, avoided)
   for (;;) {
     const point = await run.tryImage()

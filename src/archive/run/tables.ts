@@ -1,12 +1,16 @@
 /** Derives a run's tables from those of the previous point, and finds the chunks that they lack. */
 
 import { compareBytes, concatBytes, equalBytes, getU64, putU32 } from '../../base/bytes.ts'
+import { folders } from '../../core/archive/names.ts'
 import { decodeLocation, decodePack, encodeLocation, encodePack, type PackUse } from '../../core/archive/records.ts'
 import type { PageChunk } from '../../core/meta/schema/records.ts'
+import { encryptedLength } from '../../core/object/encrypted-size.ts'
 import type { KvEntry } from '../../ports/kv.ts'
 import { batchRecords, Spool, SpoolFiles } from '../image/spool.ts'
 import type { Image } from '../image/take.ts'
+import { NameFlags } from '../prune/name-flags.ts'
 import { damageOnly } from '../store/encrypted-files.ts'
+import { readAhead } from '../store/read-ahead.ts'
 import { overlay } from '../table/merge.ts'
 import type { Archive, ArchiveEnv, ArchiveWriter, Batches, FileRef, StoredChunk, TableRef } from '../types.ts'
 import type { RunOptions, Tables } from './types.ts'
@@ -132,25 +136,39 @@ export async function halfDeadPacks({ archive, rate }: RunOptions, packs: TableR
   return names
 }
 
+/** The packs that are gone from the store, or have another size there. */
+export async function missingPacks(archive: Archive, packs: TableRef): Promise<string[]> {
+  if (packs.length === 0) return []
+  const listed = new NameFlags()
+  for await (const { name, bytes } of archive.files.list(folders.packs)) listed.add(`${name} ${bytes}`, 1)
+  // A listing may lag, so only a read decides. It also reports the damage.
+  const confirm = async ({ pack }: PackUse): Promise<string[]> => ((await archive.verify(pack)) ? [] : [pack.name])
+  const isUnlisted = ({ pack }: PackUse): boolean => listed.get(`${pack.name} ${encryptedLength(pack.bytes)}`) === 0
+  const missing: string[] = []
+  for await (const batch of readablePart(archive, packs)) {
+    for await (const names of readAhead(batch.map(decodePack).filter(isUnlisted), 2, confirm)) missing.push(...names)
+  }
+  return missing
+}
+
 interface Inheritance {
   readonly writer: ArchiveWriter
   readonly image: Image
   readonly previous: Tables
-  readonly avoided: ReadonlySet<string>
 }
 
 /** Writes the image's records, and the locations of those of its chunks that are in packs that may be named. */
 export async function inherit(
   env: ArchiveEnv,
   { archive, scratch, signal }: RunOptions,
-  { writer, image, previous, avoided }: Inheritance,
+  { writer, image, previous }: Inheritance,
 ): Promise<{ readonly tables: Tables; readonly storedBytes: number }> {
   const files = new SpoolFiles(env.hasher, scratch, signal, 'packs-')
   let tally = new PackTally(files)
   let storedBytes = 0
   const keep = (chunk: PageChunk, entry: KvEntry | undefined): KvEntry | undefined => {
     const at = entry && decodeLocation(entry)
-    if (at?.length !== chunk.length || !equalBytes(at.root, chunk.root) || avoided.has(at.pack.name)) return undefined
+    if (at?.length !== chunk.length || !equalBytes(at.root, chunk.root) || !writer.mayInherit(at.pack)) return undefined
     tally.add(at)
     storedBytes += at.length
     return entry

@@ -44,6 +44,11 @@ export class ArchiveKeys {
     return [...checks].map((one) => this.#get(one))
   }
 
+  /** True if a reader of a point under `check` gets the key of the file. */
+  opens(check: string, { keyCheck }: FileRef): boolean {
+    return keyCheck === check || this.#earlier.get(check)?.has(keyCheck) === true
+  }
+
   #add(key: Uint8Array): string {
     const check = masterKeyCheck(this.#crypto, key)
     if (!this.has(check)) this.#byCheck.set(check, Uint8Array.from(key))

@@ -55,6 +55,7 @@ function openWriter(reader: TableReader, options: WriteOptions, damaged: Readonl
   const tables = new TableWriter(reader, options, damaged)
   store.keys.noteUse(options.keyCheck, store.keys.before(options.keyCheck))
   return {
+    mayInherit: (file) => options.avoid?.(file.name) !== true && store.keys.opens(options.keyCheck, file),
     // Not async, so that the plain chunks can be freed while the pack is sent.
     pack: (chunks) => {
       const file = store.newFile(folders.packs, options.keyCheck, chunks)

@@ -66,6 +66,7 @@ export class TableWriter {
   }
 
   #isUsable(file: FileRef): boolean {
+    if (!this.#reader.files.store.keys.opens(this.#options.keyCheck, file)) return false
     return copiesOf(file.name).every(
       (name) =>
         this.#stored.get(name) === encryptedLength(file.bytes) &&

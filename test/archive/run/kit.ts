@@ -15,7 +15,7 @@ import type { Timers } from '../../../src/sim/cluster/meta-config.ts'
 import type { StripeCluster, StripeClusterOptions } from '../../support/stripes.ts'
 import { onShortGrace } from '../../meta/control/claims/kit.ts'
 
-const masterKey = new Uint8Array(32).fill(7)
+export const masterKey: Uint8Array = new Uint8Array(32).fill(7)
 /** Slow, because heartbeats are most of the cost of a long wait. */
 const timers: Timers = {
   raft: { tickMs: 1000, heartbeatTicks: 2, electionTicks: 6, electionSpreadTicks: 4, leaseReads: false },
@@ -41,8 +41,8 @@ export class Archiver {
     this.env = { ...env, crypto: nodeCrypto, compressor: identityCompressor }
   }
 
-  open(): Archive {
-    return openArchive(this.env, { files: this.files, masterKeys: [masterKey] })
+  open(masterKeys: readonly Uint8Array[] = [masterKey]): Archive {
+    return openArchive(this.env, { files: this.files, masterKeys })
   }
 
   run(options: Partial<RunOptions> = {}): Promise<Point> {
@@ -70,6 +70,11 @@ export class Archiver {
       if (step === 'narrow' && !seen.has(id)) await work(seen.add(id).size)
     }
     return this.run({ store: { admin, chunks: { ...chunks, claim } } })
+  }
+
+  async switchKey(from: Uint8Array, to: Uint8Array): Promise<void> {
+    const [replaces, check] = [masterKeyCheck(nodeCrypto, from), masterKeyCheck(nodeCrypto, to)]
+    assert.ok((await this.#cluster.leadership.context.propose({ kind: 'recordMasterKey', check, replaces })).ok)
   }
 
   stored(folder: string): string[] {

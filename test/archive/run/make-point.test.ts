@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { writeMark } from '../../../src/archive/prune/marks.ts'
 import type { RunProgress } from '../../../src/archive/run/types.ts'
+import { openArchive } from '../../../src/archive/store/open.ts'
 import type { Point } from '../../../src/archive/types.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { bucket, chunkBytes } from '../../support/stripes.ts'
-import { type Archiver, lose, onArchiver } from './kit.ts'
+import { type Archiver, lose, masterKey, onArchiver } from './kit.ts'
 
 const dayMs = 86_400_000
 /** Makes a pack of each chunk. */
@@ -104,6 +105,43 @@ describe('making a point', () => {
   }
 
   it(
+    'sends again what is gone from the store or cut short, and reports it',
+    onArchiver({}, async (cluster, archiver) => {
+      const contents: Uint8Array[] = []
+      for (const key of ['a', 'b', 'c']) {
+        contents.push(await cluster.put(key, 1))
+        await archiver.run()
+      }
+      const { env, files } = archiver
+      const [gone = '', short = ''] = archiver.stored('packs/')
+      files.stored.delete(gone)
+      files.stored.get(short)!.bytes = new Uint8Array(100)
+      const reported = new Set<string>()
+      const archive = openArchive(env, { files, masterKeys: [masterKey], onDamage: (name) => reported.add(name) })
+      await archiver.assertHolds(await archiver.run({ archive }), contents)
+      assert.deepEqual(reported, new Set([gone, short]))
+    }),
+  )
+
+  it(
+    "rule 2: inherits only what the point's key opens, and never starts again for lack of a key",
+    onArchiver({}, async (cluster, archiver) => {
+      const newer = cluster.content(32)
+      const a = await cluster.put('a', 2)
+      await archiver.run()
+      await archiver.switchKey(masterKey, newer)
+      await assert.rejects(archiver.run({ archive: archiver.open([newer]) }), /need the master key with the check/)
+      const b = await cluster.put('b', 1)
+      assert.ok((await archiver.run({ archive: archiver.open([masterKey, newer]) })).sentBytes < a.length)
+      await archiver.switchKey(newer, masterKey)
+      const point = await archiver.run({ archive: archiver.open([masterKey, newer]) })
+      await archiver.assertHolds(point, [a, b])
+      for (const file of await archiver.open().tableFiles(point))
+        assert.equal(file.keyCheck, point.image.masterKeyCheck)
+    }),
+  )
+
+  it(
     'writes neither point nor draft without the lease',
     onArchiver({}, async (cluster, archiver) => {
       await cluster.put('a', 1)
@@ -166,9 +204,10 @@ describe('the locks of a point', () => {
     onArchiver({}, async (cluster, archiver) => {
       const a = await cluster.put('a', 1)
       await archiver.run({ lockMs })
-      archiver.files.stored.delete(archiver.stored('packs/')[0]!)
+      const [vanishing = ''] = archiver.stored('packs/')
       const b = await cluster.put('b', 1)
       archiver.files.before = (call, name) => {
+        if (call === 'put') archiver.files.stored.delete(vanishing)
         if (call === 'put' && name.startsWith('packs/')) archiver.storeMs += 20 * dayMs
       }
       const point = await archiver.run({ lockMs })

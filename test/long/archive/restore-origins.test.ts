@@ -126,8 +126,8 @@ requires('minio').describe('long: the originals and machines of a restore from t
         setClock(machine.path('clock'), '-20d'),
       )
       await old.withStore((store) => store.put('photos', 'due-0', contentOf('due-0')))
-      const rule = { ID: 'old', Status: 'Enabled', Filter: {}, Expiration: { Days: 5 } }
-      await old.ok('bucket lifecycle photos -', JSON.stringify({ Rules: [rule] }))
+      const rule = { id: 'old', enabled: true, filter: { prefix: 'due' }, expireDays: 5 }
+      await old.ok('bucket lifecycle photos -', JSON.stringify([rule]))
       await old.ok('master-key export')
       await succeeds(site.cli(old, `add --to ${site.url}/past`))
       await old.ok('archive run --wait')

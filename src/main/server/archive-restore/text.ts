@@ -67,7 +67,7 @@ function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: 
     ['Create a token for further machines, which need empty disks:', 'token create'],
     !refillsNow && ['When they have joined, copy the data from the archive:', `archive resume --name ${sourceName}`],
     !isKeyExported && [
-      "The master key is the point's, which is older than yours. Replace it:",
+      "The master key is the point's, which is older than yours. When the data is back, replace it:",
       'master-key rotate NEW-FILE',
     ],
     outcome.suspendedAlerts > 0 && ['Alerts are suspended. Unless this is a trial:', 'alert resume'],

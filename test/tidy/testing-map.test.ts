@@ -96,6 +96,11 @@ describe('test/COVERAGE.md: the map of the scenarios', () => {
     expect(rules).to.deep.equal(Array.from({ length: 15 }, (_, i) => `| erasure rule ${i + 1} `))
   })
 
+  it('has tests for each rule of the archive', () => {
+    const rules = sectionOf('The archive rules', 11).match(/^\| archive rule \d+ (?=.*`test\/)/gm)
+    expect(rules).to.deep.equal(Array.from({ length: 11 }, (_, i) => `| archive rule ${i + 1} `))
+  })
+
   it('names only tests that exist', () => {
     const missing: string[] = []
     for (const { number, references } of rows) {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { dataFileName } from '../../../src/core/archive/names.ts'
 import { encodePack, type Entry } from '../../../src/core/archive/records.ts'
 import { tombstone } from '../../../src/core/archive/table-format.ts'
 import { dayMs, oneBatch, TestArchive } from '../../archive/prune/kit.ts'
@@ -13,7 +14,7 @@ const points = 80
 const churn = 500
 const orphans = 300_000
 
-const nameOf = (number: number): string => `packs/${number.toString(16).padStart(32, '0')}`
+const nameOf = (number: number): string => dataFileName('packs/', number.toString(16).padStart(32, '0'))
 
 function entriesFrom(first: number): Entry[] {
   const names = Array.from({ length: churn }, (_, at) => nameOf(first + at))

@@ -1,6 +1,7 @@
 /** The mutants of this folder. */
 
 import type { Mutant } from '../mutant.ts'
+import { archive } from './archive.ts'
 import { assertions } from './assertions.ts'
 import { diskChanges } from './disk-changes.ts'
 import { marks } from './marks.ts'
@@ -9,6 +10,7 @@ import { restore } from './restore.ts'
 import { start } from './start.ts'
 
 export const recovery: readonly Mutant[] = [
+  ...archive,
   ...assertions,
   ...diskChanges,
   ...marks,

@@ -51,6 +51,8 @@ export class ArchiveScenario extends SimRun {
   readonly #plan = {
     keepMs: this.random.pick([hourMs, hourMs, 2 * dayMs]),
     lockMs: this.random.pick([0, 0, dayMs]),
+    // A slow run meets deletes, elections and rotations between its image and its point.
+    rate: this.random.pick([0, 20_000]),
     storeFaultRate: this.random.pick([0, 0.01, 0.05]),
     archiverFaultRate: this.random.pick([0.003, 0.015]),
   }
@@ -116,7 +118,7 @@ export class ArchiveScenario extends SimRun {
 
   async #prepare(): Promise<void> {
     const [s3, bucket, { admin }] = [this.#s3, this.#bucket, this.#site.store]
-    const { keepMs, lockMs } = this.#plan
+    const { keepMs, lockMs, rate } = this.#plan
     bucket.skewMs = () => s3.skewMs
     bucket.trueMs = () => this.#env.clock.wallMs()
     bucket.versioning = this.random.pick([undefined, 'Enabled'] as const)
@@ -128,7 +130,13 @@ export class ArchiveScenario extends SimRun {
     await this.#site.start()
     await admin.version.raise()
     await this.#user.prepare()
-    const settings = { everyMs: 8000, keep: [{ periodMs: 0, forMs: keepMs }], lockMs, excluded: [buckets.leftOut] }
+    const settings = {
+      everyMs: 8000,
+      keep: [{ periodMs: 0, forMs: keepMs }],
+      lockMs,
+      rate,
+      excluded: [buckets.leftOut],
+    }
     await admin.jobs.create(newArchiveJob('main', this.#access('archive'), settings))
     for (const archiver of this.#archivers) archiver.start()
   }

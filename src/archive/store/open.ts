@@ -50,6 +50,18 @@ async function* filesOf(reader: TableReader, points: readonly Point[]): Batches<
   }
 }
 
+/**
+ * A locked archive has a thousand points, and a lost chunk must not cost requests for each. Consecutive points share a
+ * location, so this keeps the neighbours of the first point, some at growing distances, the oldest and the newest.
+ */
+function searched(points: readonly Point[]): Point[] {
+  const ordered = points.toSorted((a, b) => a.sequence - b.sequence)
+  const first = ordered.findIndex((point) => point === points[0])
+  const near = [0, 1, 2, 3, 4, 16, 64, 256].flatMap((distance) => [first - distance, first + distance])
+  const kept = new Set([0, ...near, ordered.length - 1].map((at) => ordered[at]))
+  return points.filter((point) => kept.has(point))
+}
+
 function openWriter(reader: TableReader, options: WriteOptions, damaged: ReadonlySet<string>): ArchiveWriter {
   const { store } = reader.files
   const tables = new TableWriter(reader, options, damaged)
@@ -92,7 +104,7 @@ export function openArchive(env: ArchiveEnv, { files, masterKeys, cache, onDamag
     readChunks: (points, chunks) =>
       readChunks(
         store,
-        points.map((point) => reader.table(point.locations)),
+        searched(points).map((point) => reader.table(point.locations)),
         chunks,
       ),
     verify: (file) => store.verify(file),

@@ -60,14 +60,14 @@ export async function firstSnapshot(site: Site, files: string): Promise<Figures>
   return { ...(await site.run('restic', 'backup', '--quiet', files)), 'setup s': setup.s }
 }
 
-/** One secure machine of `holdfast server`. */
+/** One secure machine of `holdfast server`. With one disk it stores each byte once, as restic's files do. */
 export class Server {
   readonly machine: Machine
   readonly keyFile: string
   #store: Store | undefined
 
   constructor(root: string, name: string) {
-    this.machine = new Machine(root, name)
+    this.machine = new Machine(root, name, ['disk'])
     this.keyFile = join(root, `${name}.key`)
   }
 

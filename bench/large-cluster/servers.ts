@@ -17,11 +17,11 @@ export class Machine implements MachineFiles {
   readonly #root: string
   #daemons: Daemons | undefined
 
-  constructor(root: string, name: string) {
+  constructor(root: string, name: string, disks: readonly string[] = ['a', 'b']) {
     this.#root = root
     this.name = name
     this.data = join(root, name)
-    this.disks = [`${this.data}-a`, `${this.data}-b`]
+    this.disks = disks.map((disk) => `${this.data}-${disk}`)
   }
 
   get pid(): number {

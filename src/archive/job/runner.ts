@@ -18,6 +18,7 @@ import { throwIfAborted } from '../../sdk/call/scope.ts'
 import { prune } from '../prune/prune.ts'
 import { refillLost, RefillMemory } from '../refill/refill.ts'
 import { makePoint } from '../run/make-point.ts'
+import { wrongKey } from '../store/keys.ts'
 import { openArchive } from '../store/open.ts'
 import type { Archive, ListedPoint, PointList } from '../types.ts'
 import { describePoint, readNotes, replaceNotes, saveNotes } from './notes.ts'
@@ -27,7 +28,9 @@ import { Scheduler, type TaskBodies, type TaskContext } from './scheduler.ts'
 
 const nothingRead = { readBytes: 0, shareRead: 0, tookMs: 0, fullRestoreMs: null, damagedFiles: [] }
 
-function restorable({ points }: PointList): ListedPoint[] {
+function restorable({ points, unreadable }: PointList): ListedPoint[] {
+  const check = points.length === 0 ? unreadable.findLast(({ keyCheck }) => keyCheck)?.keyCheck : undefined
+  if (check) throw wrongKey(`the archiver lacks the master key with the check value ${check}, which the points need`)
   return points.filter(({ state }) => state !== 'draft')
 }
 
@@ -55,6 +58,7 @@ class ArchiveTasks implements TaskBodies {
     const run = this.#run
     const { excluded, lockMs, rate } = this.#spec
     return this.#using(context, 'write', async (archive) => {
+      const earlierScanMs = context.state().scanMs
       const damaged = await readNotes(run, archiveNotes.damagedFiles)
       const { sequence } = await makePoint(this.#ports.env, {
         store: run.store,
@@ -66,7 +70,7 @@ class ArchiveTasks implements TaskBodies {
         damaged: new Set(damaged.map(({ key }) => key)),
         confirmLease: async () => void (await run.save({})),
         onProgress: ({ phase, doneBytes, totalBytes, scanMs }) => {
-          if (scanMs > 0) context.update({ scanMs })
+          if (scanMs > 0) context.update({ scanMs, earlierScanMs })
           context.onProgress({ subject: phase, unit: 'bytes', done: doneBytes, total: totalBytes || null })
         },
         signal: context.signal,
@@ -90,11 +94,14 @@ class ArchiveTasks implements TaskBodies {
       await this.#run.save({})
     }
     return this.#using(context, 'write', async (archive) => {
+      await this.#list(archive, context)
+      context.update({ hasPruned: true })
+      await this.#run.save({ state: JSON.stringify(context.state()) })
       await confirmLease()
       const { confirmedMs } = await admin.clockStatus({ signal })
       const options = { archive, keep: this.#spec.keep, protectedIds, confirmedMs, confirmLease, signal }
       const { missingFiles, stopped } = await prune(this.#ports.env, options)
-      await this.#noteDamage(missingFiles)
+      await this.#noteDamage(context, missingFiles)
       await this.#list(archive, context)
       if (stopped !== undefined) throw new StoreError('CONDITION_FAILED', stopped)
     })
@@ -121,7 +128,7 @@ class ArchiveTasks implements TaskBodies {
     }).catch((error: unknown) => without('failed', asStoreError(error, 'rehearse').message))
     throwIfAborted(signal)
     const { damagedFiles, cursor: rehearsalCursor, ...result } = report
-    await this.#noteDamage(damagedFiles)
+    await this.#noteDamage(context, damagedFiles)
     const rehearsal = {
       ...result,
       cause: result.cause.slice(0, jobLimits.noteBytesMax),
@@ -155,8 +162,9 @@ class ArchiveTasks implements TaskBodies {
   }
 
   /** Only the tasks that write use the cache, because they run one at a time. */
-  async #using<T>({ signal }: TaskContext, mode: 'read' | 'write', use: (archive: Archive) => Promise<T>): Promise<T> {
+  async #using<T>(context: TaskContext, mode: 'read' | 'write', use: (archive: Archive) => Promise<T>): Promise<T> {
     const ports = this.#ports
+    const { signal } = context
     const files = ports.openFiles(this.#access, signal)
     if (mode === 'write') await claimArchive(files, (await this.#run.store.admin.status({ signal })).clusterId)
     const cache = mode === 'write' ? ports.scratch(this.#run.job, 'cache') : undefined
@@ -165,13 +173,14 @@ class ArchiveTasks implements TaskBodies {
     try {
       return await use(openArchive(ports.env, { files, masterKeys: await ports.masterKeys(), cache, onDamage }))
     } finally {
-      await this.#noteDamage([...damaged])
+      await this.#noteDamage(context, [...damaged])
     }
   }
 
-  async #noteDamage(names: readonly string[]): Promise<void> {
+  async #noteDamage({ update, signal }: TaskContext, names: readonly string[]): Promise<void> {
     const entries = this.#spec.readOnly ? [] : names.filter(isDataFile).map((key) => ({ key }))
     await saveNotes(this.#run, archiveNotes.damagedFiles, 'addNotes', entries)
+    if (entries.length > 0) update({ damagedMs: (await this.#run.store.admin.clockStatus({ signal })).timeMs })
   }
 
   /** The status shows only what the store lists, so it also notices points that have vanished. */
@@ -179,6 +188,14 @@ class ArchiveTasks implements TaskBodies {
     const run = this.#run
     const list = await archive.points()
     const points = restorable(list).map(describePoint)
+    const { timeMs } = await run.store.admin.clockStatus({ signal })
+    const stored = new Set([...points, ...list.unreadable.filter(({ keyCheck }) => keyCheck)].map(({ id }) => id))
+    const known = await readNotes(run, archiveNotes.points)
+    const gone = known.filter(({ key }) => !stored.has(key)).length
+    const { hasPruned, proven } = state()
+    // Pruning never removes every point.
+    if (gone > 0 && !this.#spec.readOnly && (!hasPruned || gone === known.length)) update({ vanishedMs: timeMs })
+    if (proven !== undefined && !stored.has(proven.point)) update({ proven: undefined })
     await replaceNotes(
       run,
       archiveNotes.points,
@@ -190,13 +207,13 @@ class ArchiveTasks implements TaskBodies {
       archiveNotes.affectedObjects,
       affected.map(({ key, ...rest }, index) => ({ key, versionId: String(index), data: JSON.stringify(rest) })),
     )
-    const { timeMs } = await run.store.admin.clockStatus({ signal })
     const { firstPointMs = timeMs } = state()
     update({
       newest: points.at(-1),
       newestComplete: points.findLast((point) => point.state === 'complete'),
       keyChangedMs: points.slice(1).findLast((point, before) => point.masterKeyCheck !== points[before]?.masterKeyCheck)
         ?.timeMs,
+      hasPruned: false,
       unreadablePoints: list.unreadable.length,
       ...(points.length > 0 && { firstPointMs: isPostdated(firstPointMs, timeMs) ? timeMs : firstPointMs }),
     })

@@ -127,6 +127,8 @@ export class Scheduler {
     // Almost every refill finds nothing to do, and must not fill the log.
     if (task === 'refill' && before?.request === request && !(failure || before.failure || running?.refill)) return
     await this.#save()
+    // The worker then offers the job to the other archivers.
+    if (error?.details.reason === 'wrong-key') throw error
     this.#wake()
   }
 

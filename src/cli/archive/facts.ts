@@ -1,7 +1,7 @@
 /** The facts about an archive that `status`, `archive status` and the console show. */
 
 import type { ArchiveStatus } from '../../model/archive/status.ts'
-import { plural, showBytes, showSeconds } from '../format.ts'
+import { plural, showBytes, showSeconds, showTime } from '../format.ts'
 
 export const noArchive = 'no archive protects against the loss of the whole cluster'
 
@@ -29,6 +29,8 @@ export function archiveFacts(archive: ArchiveStatus): [name: string, text: strin
       `${showSpan(partial.ageMs)} ago, ${plural(partial.affectedObjects, 'incomplete object')}`,
     ])
   }
+  if (point) facts.push(['locked until', point.lockedUntilMs ? `${showTime(point.lockedUntilMs)} UTC` : 'not locked'])
+  if (archive.settings.excluded.length > 0) facts.push(['left out', archive.settings.excluded.join(', ')])
   if (archive.readOnly && rehearsal === null) return facts
   facts.push(
     [

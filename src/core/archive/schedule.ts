@@ -13,8 +13,12 @@ const refillEveryMs = 30_000
 /** Reading the metadata takes at most this share of the time, unless the operator sets the interval. */
 const scanShare = 0.1
 
-export function intervalOf({ everyMs }: Pick<ArchiveSpec, 'everyMs'>, { scanMs = 0 }: ArchiveState): number {
-  return everyMs || Math.max(hourMs, Math.round(scanMs / scanShare))
+export function intervalOf(
+  { everyMs }: Pick<ArchiveSpec, 'everyMs'>,
+  { scanMs = 0, earlierScanMs = 0 }: ArchiveState,
+): number {
+  // One slow scan must not delay the next point, or its alert.
+  return everyMs || Math.min(dayMs, Math.max(hourMs, Math.round(Math.min(scanMs, earlierScanMs) / scanShare)))
 }
 
 export function isRequested(task: ArchiveTask, spec: ArchiveSpec, state: ArchiveState): boolean {

@@ -20,9 +20,15 @@ function isOlder(timeMs: number, limitMs: number, nowMs: number): boolean {
   return nowMs - timeMs > limitMs || isPostdated(timeMs, nowMs)
 }
 
-function isLate(job: JudgedJob, { newest, running, runs }: ArchiveState, intervalMs: number, nowMs: number): boolean {
+function isLate(
+  job: JudgedJob,
+  { newest, running, runs, firstPointMs }: ArchiveState,
+  intervalMs: number,
+  nowMs: number,
+): boolean {
   const limitMs = intervalMs + Math.max(intervalMs, pointGraceMsMin)
   if (newest) return isOlder(newest.timeMs, limitMs + newest.tookMs, nowMs)
+  if (firstPointMs !== undefined) return true
   // The first point can take days.
   const advances = job.holder !== undefined && typeof running?.point?.secondsLeft === 'number' && !runs?.point?.failure
   return !advances && isOlder(job.createdMs, limitMs, nowMs)
@@ -52,6 +58,7 @@ function judge(
   const isWatched = !readOnly && !job.paused
   const aged = <T extends { readonly timeMs: number }>(event: T | undefined): Aged<T> | null =>
     event ? { ...event, ageMs: Math.max(0, Math.round(nowMs - event.timeMs)) } : null
+  const isRecent = (timeMs: number | undefined): boolean => timeMs !== undefined && !isOlder(timeMs, dayMs, nowMs)
   const failures = archiveTasks.flatMap((task) => {
     const failure = task === 'rehearsal' ? undefined : state.runs?.[task]?.failure
     return failure ? [{ task, message: failure.message, count: failure.count }] : []
@@ -66,7 +73,8 @@ function judge(
     point: aged(state.newestComplete),
     partial: state.newest?.state === 'partial' ? aged(state.newest) : null,
     late: isWatched && isLate(job, state, everyMs, nowMs),
-    keyChanged: state.keyChangedMs !== undefined && !isOlder(state.keyChangedMs, dayMs, nowMs),
+    keyChanged: isRecent(state.keyChangedMs),
+    lost: isRecent(state.vanishedMs) ? 'points' : isRecent(state.damagedMs) ? 'files' : null,
     rehearsal: aged(state.rehearsal),
     proven: aged(state.proven),
     rehearsalOverdue: isWatched && isRehearsalOverdue(state, nowMs),

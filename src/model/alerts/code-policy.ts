@@ -77,6 +77,9 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
 
   ARCHIVE_REMOVED: urgent,
   ARCHIVE_KEY_CHANGED: urgent,
+  ARCHIVE_WEAKENED: urgent,
+  ARCHIVE_POINTS_LOST: urgent,
+  ARCHIVE_DAMAGED: after(10 * minute),
   ARCHIVE_LATE: after(10 * minute),
   ARCHIVE_PARTIAL: after(10 * minute),
   ARCHIVE_KEY_NOT_EXPORTED: after(10 * minute),

@@ -19,7 +19,28 @@ export const archiveCodes = {
     ...ofPoints,
     meaning:
       'Making a point, listing, pruning or refilling has failed three times in a row. The archiver keeps trying.',
-    act: 'Make the store reachable, or give it more space. If it refuses the key, run `holdfast archive set --new-key`. Never delete files of the archive by hand: new points need old files.',
+    act: 'Make the store reachable, or give it more space. If it refuses the key, run `holdfast archive set --new-key`. Do not delete files of the archive by hand: new points need old files. Only if it never had a point may you pause it and empty its prefix.',
+  },
+  ARCHIVE_POINTS_LOST: {
+    ...common,
+    meaning: 'Points were deleted or destroyed at the store. That can be the first step of an attack.',
+    check: '`holdfast archive ls` shows what is left. Read the expiry rules and the access log of the store.',
+    act: 'Remove the rule, or replace the key of the store and the admin keys. Then run `holdfast archive run --wait`.',
+    verify: 'The code clears after a day.',
+  },
+  ARCHIVE_DAMAGED: {
+    ...common,
+    meaning: `Files of an archive are damaged or missing. The next point replaces them, but earlier points may lack data. ${notice}`,
+    check: 'Check the disks and the expiry rules of the store.',
+    act: 'Run `holdfast archive run --wait`. If more files are damaged, add a second archive at another store.',
+    verify: 'The notice clears a day after the last finding.',
+  },
+  ARCHIVE_WEAKENED: {
+    ...common,
+    meaning: `A change in the last hour makes an archive protect less. ${notice}`,
+    check: '`holdfast archive status` shows the settings, and the audit log names the user.',
+    act: 'If your team did not change them, replace the admin keys, and set them back with `holdfast archive set`.',
+    verify: 'The notice clears after an hour.',
   },
   ARCHIVE_PARTIAL: {
     ...ofPoints,

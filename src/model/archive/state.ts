@@ -64,11 +64,17 @@ export interface ArchiveState {
   readonly keyChangedMs?: number | undefined
   /** The points that are damaged, or need another master key. */
   readonly unreadablePoints?: number
-  /** How long the last point took to read the metadata. */
+  /** How long the last two points took to read the metadata. */
   readonly scanMs?: number
+  readonly earlierScanMs?: number | undefined
+  /** When the store was last found to have lost a file, and a whole point. */
+  readonly damagedMs?: number
+  readonly vanishedMs?: number
+  /** Pruning may have removed points since the last listing. */
+  readonly hasPruned?: boolean
   readonly rehearsal?: Rehearsal
   /** The last rehearsal that passed. */
-  readonly proven?: Rehearsal
+  readonly proven?: Rehearsal | undefined
   readonly rehearsalCursor?: string
 }
 

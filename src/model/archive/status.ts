@@ -20,6 +20,8 @@ export interface ArchiveStatus {
   /** The newest point, if it is partial. */
   readonly partial: Aged<ArchivePoint> | null
   readonly late: boolean
+  /** What the store was found to have lost in the last day. */
+  readonly lost: 'points' | 'files' | null
   /** The points have needed another master key for less than a day. */
   readonly keyChanged: boolean
   /** The last one, whatever its outcome. */

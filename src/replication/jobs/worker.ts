@@ -19,6 +19,8 @@ const steadyMs = 30_000
 const spacingMs = 50
 /** How often failures with the same code are logged. */
 const repeatLogMs = 60_000
+/** Longer than a standby takes to notice a free job. */
+const offerMs = 5000
 const acquireMs = 5000
 const releaseMs = 2000
 /** How long an aborted run may take to end. The next generation fences one that takes longer. */
@@ -87,7 +89,7 @@ export class JobWorker {
 
   /** Resolves after `stop`, or when the job has another holder or revision. It then holds no lease. Never rejects. */
   async run(): Promise<void> {
-    const { env, store } = this.#parts
+    const { env } = this.#parts
     const { signal } = this.#stopped
     const backoff = new Backoff(restartBackoff)
     while (!signal.aborted) {
@@ -97,12 +99,22 @@ export class JobWorker {
         await sleep(env.clock, spacingMs, signal).catch(() => undefined)
         break
       }
+      // Another machine may have that key.
+      if (outcome === 'lacks a key') {
+        await this.#release()
+        await sleep(env.clock, offerMs, signal).catch(() => undefined)
+      }
       const ranMs = env.clock.monotonicMs() - startMs
       if (outcome === 'returned' || ranMs >= steadyMs) backoff.reset()
       const delayMs = outcome === 'returned' ? spacingMs - ranMs : backoff.next(env.entropy.unit())
       if (delayMs > 0) await sleep(env.clock, delayMs, signal).catch(() => undefined)
     }
     this.#task.close()
+    await this.#release()
+  }
+
+  async #release(): Promise<void> {
+    const { env, store } = this.#parts
     if (this.#grant === undefined) return
     // A lease that cannot be released expires.
     await store.admin.jobs.release(this.#grant, { timeoutMs: releaseMs }).catch(() => undefined)
@@ -179,10 +191,10 @@ export class JobWorker {
       .catch(() => undefined)
   }
 
-  #failed(thrown: unknown): 'failed' {
+  #failed(thrown: unknown): 'failed' | 'lacks a key' {
     if (this.#stopped.signal.aborted) return 'failed'
     const { clock, log, metrics } = this.#parts.env
-    const { code, message } = asStoreError(thrown, 'run the job')
+    const { code, message, details } = asStoreError(thrown, 'run the job')
     // Each run starts with new state, so even a broken assertion does not stop the task.
     this.#task.failed(code === 'INTERNAL' ? message : new StoreError('UNAVAILABLE', message))
     metrics.count('holdfast_replicator_failed_runs_total', 1, { kind: this.listed.kind })
@@ -190,6 +202,6 @@ export class JobWorker {
       log.warn('job failed and is restarted', { code, reason: message })
       this.#logged = { code, atMs: clock.monotonicMs() }
     }
-    return 'failed'
+    return details.reason === 'wrong-key' ? 'lacks a key' : 'failed'
   }
 }

@@ -73,7 +73,7 @@ export function Backup({ status: { lastBackup: last, backup: claim } }: StatusPr
 
 function archiveTone(archive: NonNullable<ClusterStatus['archives']>[number]): 'good' | 'none' | 'warn' {
   const { state, late, partial, failures, rehearsal, rehearsalOverdue } = archive
-  if (failures.length > 0) return 'warn'
+  if (failures.length > 0 || archive.lost !== null) return 'warn'
   if (archive.readOnly) return 'none'
   if (state !== 'active' || late || partial !== null || rehearsalOverdue) return 'warn'
   return rehearsal === null ? 'none' : rehearsal.outcome === 'passed' ? 'good' : 'warn'

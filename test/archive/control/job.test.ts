@@ -11,6 +11,7 @@ import { StoreError } from '../../../src/model/errors.ts'
 import { createArchives } from '../../../src/replication/archive/admin/archives.ts'
 import { changeArchive } from '../../../src/replication/archive/admin/configure.ts'
 import type { Operator } from '../../../src/replication/archive/admin/operator.ts'
+import { requestTask } from '../../../src/replication/archive/admin/request.ts'
 import { Supervisor } from '../../../src/replication/jobs/supervisor.ts'
 import { sleep } from '../../../src/sdk/call/scope.ts'
 import { identityCompressor, MemoryArchiveFiles, MemoryScratch } from '../../../src/sim/archive/fakes.ts'
@@ -120,6 +121,61 @@ describe('the job of an archive', () => {
   )
 
   it(
+    'reports an emptied store and forgets its proven restore, but takes pruning for no loss',
+    onSite(async (site) => {
+      const { archives, files, status } = await start(
+        site,
+        { keep: [{ periodMs: 0, forMs: 1 }] },
+        async ({ point }) => ({ ...passed, point: point.id }),
+      )
+      for (let runs = 0; runs < 3; runs++) await archives.run({ wait: true })
+      await archives.rehearse({ wait: true })
+      const operator = {
+        store: site.store,
+        env: site.envOf('cli'),
+        signal: new AbortController().signal,
+        wait: true,
+      } as unknown as Operator
+      await requestTask(operator, await site.store.admin.jobs.get(archiveJobName()), 'prune')
+      expect([await codesOf(site), (await archives.points()).points.length]).to.eql([[], 1])
+      files.stored.clear()
+      await archives.run({ wait: true })
+      expect([await codesOf(site), (await status()).proven]).to.eql([['ARCHIVE_POINTS_LOST'], null])
+    }),
+  )
+
+  it(
+    'reports weaker settings until they are set back',
+    onSite(async (site) => {
+      const { jobs } = site.store.admin
+      const job = await jobs.create(newArchiveJob('main', access, { lockMs: 1000 }))
+      for (const change of [
+        { lockMs: 0 },
+        { everyMs: 1e9 },
+        { excluded: ['photos'] },
+        { keep: [{ periodMs: 0, forMs: 1 }] },
+      ]) {
+        await jobs.change(job, { spec: newArchiveJob('main', access, { lockMs: 1000, ...change }).spec })
+        expect(await codesOf(site)).to.eql(['ARCHIVE_WEAKENED'])
+        await jobs.change(job, { spec: job.spec })
+        expect(await codesOf(site)).to.eql([])
+      }
+    }),
+  )
+
+  it(
+    'gives up its lease if it lacks the master key of the points',
+    onSite(async (site) => {
+      const { archives } = await start(site)
+      await archives.run({ wait: true })
+      site.keys = { masterKey: new Uint8Array(32).fill(9) }
+      expect(await failureOf(archives.run({ wait: true }))).to.include('check value')
+      await site.sleep(2000)
+      expect(await site.store.admin.jobs.acquire(archiveJobName(), 'a2')).not.to.equal(undefined)
+    }),
+  )
+
+  it(
     'rehearses by itself while points are always due, and requests do not restart the rehearsal',
     onSite(async (site) => {
       let rehearsals = 0
@@ -155,13 +211,13 @@ describe('the job of an archive', () => {
       })
       await archives.run({ wait: true })
       expect(await failureOf(archives.rehearse({ wait: true }))).to.include('a file is damaged')
-      expect([await codesOf(site), (await status()).damagedFiles]).to.eql([['REHEARSAL_FAILED'], 1])
+      expect([await codesOf(site), (await status()).damagedFiles]).to.eql([['REHEARSAL_FAILED', 'ARCHIVE_DAMAGED'], 1])
       await archives.pause()
       expect(await codesOf(site)).to.eql(['ARCHIVE_PAUSED'])
       await archives.resume()
       await archives.run({ wait: true })
       await archives.rehearse({ wait: true })
-      expect([await codesOf(site), (await status()).damagedFiles]).to.eql([[], 0])
+      expect([await codesOf(site), (await status()).damagedFiles]).to.eql([['ARCHIVE_DAMAGED'], 0])
     }),
   )
 

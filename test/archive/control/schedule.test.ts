@@ -60,7 +60,8 @@ describe('the schedule of an archive', () => {
     expect(waits({})).to.eql([0, Infinity, Infinity])
     expect(waits({ ...steady, runs: { point: run } })).to.eql([hour, day, 300_000])
     expect(waits(steady)).to.eql([hour, day, 7 * day])
-    expect(waits({ ...steady, scanMs: hour })[0]).to.equal(10 * hour)
+    const intervals = [1, hour, day].map((earlierScanMs) => waits({ ...steady, scanMs: day, earlierScanMs })[0])
+    expect(intervals).to.eql([hour, 10 * hour, day])
     expect(parseSettings({ keep: '2d,daily:30d', every: 'auto', lock: 'none', rate: 'none', exclude: '' })).to.eql(
       archiveDefaults,
     )

@@ -8,6 +8,7 @@ import { warningOf } from '../report.ts'
 
 /** Fewer failures in a row are usual during an election. */
 const failuresMin = 3
+const notices: readonly HealthCodeName[] = ['ARCHIVE_PAUSED', 'ARCHIVE_KEY_CHANGED', 'ARCHIVE_DAMAGED']
 const doing = {
   job: 'run',
   list: 'list its points',
@@ -37,6 +38,9 @@ function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): [HealthCode
   const failure = archive.failures.find(({ task, count }) => task === 'job' || count >= failuresMin)
   if (failure) problems.push(['ARCHIVE_FAILING', `cannot ${doing[failure.task]}: ${failure.message}`])
   if (readOnly) return problems
+  if (archive.lost === 'points') problems.push(['ARCHIVE_POINTS_LOST', 'has lost points that pruning did not remove'])
+  if (archive.lost === 'files')
+    problems.push(['ARCHIVE_DAMAGED', 'has damaged or missing files, so earlier points may be incomplete'])
   if (archive.late) problems.push(['ARCHIVE_LATE', lateness(archive)])
   if (partial)
     problems.push(['ARCHIVE_PARTIAL', `has a partial newest point; incomplete objects: ${partial.affectedObjects}`])
@@ -72,7 +76,7 @@ export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExporte
   const findings = [...new Set(problems.map(({ code }) => code))].flatMap((code) => {
     const own = problems.filter((problem) => problem.code === code)
     const subjects = own.map(({ subject }) => subject)
-    const severity = code === 'ARCHIVE_PAUSED' || code === 'ARCHIVE_KEY_CHANGED' ? 'notice' : 'warning'
+    const severity = notices.includes(code) ? 'notice' : 'warning'
     const lines = own.map(({ subject, text }) => `${subject} ${text}`)
     return warningOf(code, lines).map((finding): HealthFinding => ({ ...finding, severity, subjects }))
   })

@@ -2,6 +2,7 @@
 
 import { archiveStatusOf } from '../../../core/archive/status.ts'
 import { holderOf, readJob, readJobState, readJobTable } from '../../../core/meta/jobs/read.ts'
+import type { ArchiveSettings } from '../../../model/archive/spec.ts'
 import type { ArchiveStatus } from '../../../model/archive/status.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { Sample } from '../../../ports/metrics.ts'
@@ -13,25 +14,37 @@ import { numberedName, warningOf } from '../report.ts'
 import { decryptSecret, unreadableSecret } from '../secrets.ts'
 import { archiveFindings, archiveSamples } from './report.ts'
 
-const removedShownMs = 3_600_000
-const removedMax = 16
+const changeShownMs = 3_600_000
+const changesMax = 16
+const dayMs = 86_400_000
+
+function weakeningsOf(before: ArchiveSettings, after: ArchiveSettings): string[] {
+  const keptMs = ({ keep }: ArchiveSettings): number => Math.max(...keep.map((rule) => rule?.forMs))
+  return [
+    after.lockMs < before.lockMs && 'a shorter lock',
+    keptMs(after) < keptMs(before) && 'a shorter history',
+    // The automatic interval varies up to a day.
+    after.everyMs > Math.max(before.everyMs, dayMs) && 'a longer interval',
+    after.excluded.some((bucket) => !before.excluded.includes(bucket)) && 'fewer buckets',
+  ].flatMap((text) => text || [])
+}
 
 export class ArchiveWatch {
   readonly #context: LeaderContext
-  /** Of the archives that this cluster writes. */
-  #targets: readonly string[] = []
-  #removed: { readonly target: string; readonly atMs: number }[] = []
+  /** The archives that this cluster writes. */
+  #own: readonly ArchiveStatus[] = []
+  /** The archives as they were before recent changes. */
+  #earlier: { readonly archive: ArchiveStatus; readonly atMs: number }[] = []
 
   constructor(context: LeaderContext) {
     this.#context = context
   }
 
-  /** A removal ends all other findings of an archive, so it has its own. */
+  /** A removal or a weaker setting causes no failure, so it has a finding of its own. */
   changed(): void {
-    const targets = this.list().flatMap(({ readOnly, target }) => (readOnly ? [] : [target]))
-    const known = [...this.#removed, ...this.#targets.map((target) => ({ target, atMs: this.#context.nowMs() }))]
-    this.#removed = known.filter(({ target }) => !targets.includes(target)).slice(-removedMax)
-    this.#targets = targets
+    const known = [...this.#earlier, ...this.#own.map((archive) => ({ archive, atMs: this.#context.nowMs() }))]
+    this.#own = this.list().filter(({ readOnly }) => !readOnly)
+    this.#earlier = known.filter(({ archive }) => this.#lossSince(archive) !== undefined).slice(-changesMax)
   }
 
   list(): ArchiveStatus[] {
@@ -39,13 +52,23 @@ export class ArchiveWatch {
   }
 
   findings(archives: readonly ArchiveStatus[]): HealthFinding[] {
-    const recent = this.#removed.filter(({ atMs }) => this.#context.nowMs() - atMs < removedShownMs)
-    const subjects = recent.map(({ target }) => target)
-    const lines = subjects.map((target) => `the archive at ${target} was removed and gets no more points`)
-    return [
-      ...archiveFindings(archives, isMasterKeyExported(this.#context.points)),
-      ...warningOf('ARCHIVE_REMOVED', lines).map((one): HealthFinding => ({ ...one, severity: 'notice', subjects })),
-    ]
+    const recent = this.#earlier.filter(({ atMs }) => this.#context.nowMs() - atMs < changeShownMs)
+    const losses = recent.flatMap(({ archive }) => this.#lossSince(archive) ?? [])
+    const notices = [...new Set(losses.map(({ code }) => code))].flatMap((code) => {
+      const subjects = [...new Set(losses.flatMap((loss) => (loss.code === code ? loss.summary : [])))]
+      return warningOf(code, subjects).map((one): HealthFinding => ({ ...one, severity: 'notice', subjects }))
+    })
+    return [...archiveFindings(archives, isMasterKeyExported(this.#context.points)), ...notices]
+  }
+
+  #lossSince({ target, settings }: ArchiveStatus): Pick<HealthFinding, 'code' | 'summary'> | undefined {
+    const now = this.#own.find((archive) => archive.target === target)
+    if (now === undefined)
+      return { code: 'ARCHIVE_REMOVED', summary: `the archive at ${target} was removed and gets no more points` }
+    const weaker = weakeningsOf(settings, now.settings).join(' and ')
+    return weaker === ''
+      ? undefined
+      : { code: 'ARCHIVE_WEAKENED', summary: `the archive at ${target} now has ${weaker}` }
   }
 
   samples(): Sample[] {
@@ -54,7 +77,7 @@ export class ArchiveWatch {
       const name = metricsShowNames(env.security) ? archive.name : numberedName(number)
       return archiveSamples({ ...archive, name }, isMasterKeyExported(points))
     })
-    return [{ name: 'holdfast_archives', value: this.#targets.length }, ...samples]
+    return [{ name: 'holdfast_archives', value: this.#own.length }, ...samples]
   }
 
   #numbered(): { number: number; archive: ArchiveStatus }[] {

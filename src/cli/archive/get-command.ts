@@ -29,10 +29,23 @@ function ignoring(...codes: ErrorCode[]): (error: unknown) => undefined {
   }
 }
 
+/** A job that ended without a waiting command stays. Its result holds only while its bucket or volume exists. */
+async function isOutdated({ store, limits }: Run, job: Job, spec: string): Promise<boolean> {
+  const { hasEnded, failure, found } = getStateOf(job)
+  if (hasEnded !== true) return false
+  if (failure !== undefined || job.spec !== spec) return true
+  const target: Promise<unknown> =
+    found?.kind === 'volume' ? store.volumes.info(job.name, limits) : store.buckets.get(job.name, limits)
+  return (await target.catch(ignoring('NOT_FOUND'))) === undefined
+}
+
 /** Repeating the command joins its job. */
-async function start({ store, limits }: Run, into: string, spec: GetSpec): Promise<void> {
+async function start(run: Run, into: string, spec: GetSpec): Promise<void> {
+  const { store, limits } = run
   const { jobs } = store.admin
   const wanted = newGetJob(into, spec)
+  const earlier = await jobs.get(wanted, limits).catch(ignoring('NOT_FOUND'))
+  if (earlier !== undefined && (await isOutdated(run, earlier, wanted.spec))) await jobs.remove(earlier, limits)
   const job = (await jobs.create(wanted, limits).catch(ignoring('ALREADY_EXISTS'))) ?? (await jobs.get(wanted, limits))
   if (job.spec === wanted.spec) return
   const advice = `use another name, or run "holdfast archive get --cancel ${into}"`

@@ -2,6 +2,7 @@
 
 import { mkdirSync } from 'node:fs'
 import { expect } from 'chai'
+import { newGetJob } from '../../../src/model/archive/get.ts'
 import { ArchiveSite } from '../../support/archive/site.ts'
 import { content } from '../../support/content.ts'
 import { startMinio } from '../../support/peers/peers.ts'
@@ -55,6 +56,18 @@ requires('minio').describe('long: archive get', () => {
       expect(large.equals(await volume.read(0, large.length).finally(() => volume.close()))).to.equal(true)
     })
     expect((await one.cli('archive get latest photos --into photos')).stderr).to.include('bucket photos exists')
+  })
+
+  it('starts again if the result of an ended job was removed', async () => {
+    await machine('one').withStore(async ({ admin: { jobs }, volumes }) => {
+      const job = await jobs.create(
+        newGetJob('vm3', { archive: 'main', point: 'latest', source: 'vm', isVolume: false }),
+      )
+      await until('the job has ended', async () => (await jobs.get(job)).paused)
+      await volumes.delete('vm3')
+      await machine('one').ok('archive get latest vm --into vm3')
+      expect(await volumes.info('vm3')).to.include({ state: 'ready' })
+    })
   })
 
   it('frees the bucket of a cancelled job', async () => {

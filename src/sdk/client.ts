@@ -52,6 +52,7 @@ import type { Store } from './api/types.ts'
 import { stragglerMs, WritePolicy } from './write/write-policy.ts'
 import type { VolumeTuning } from './volumes/engine/tuning.ts'
 import { FreeingCommits } from './volumes/freeing-commits.ts'
+import type { ObjectPort } from './volumes/object-port.ts'
 import { storeObjects } from './volumes/store-objects.ts'
 import { createVolumes } from './volumes/volumes.ts'
 import { testWrites } from './admin/write-test.ts'
@@ -73,6 +74,8 @@ const wanQueueMs = 6_000
 const releaseMs = 1_000
 
 export interface ClientOptions {
+  /** Wraps the objects of volumes. A rehearsal refills each range before it is read. */
+  readonly volumeObjects?: (objects: ObjectPort) => ObjectPort
   /** Addresses of meta nodes, `host:port`, at least one. */
   readonly meta: readonly string[]
   /** Lets the clients of one process share the addresses that they learn, so that an idle or new one has them too. */
@@ -159,7 +162,8 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const deps = { traces: new Traces(env), upload, commits: new Commits(upload, options.write), download }
   const objects = new Objects(deps)
   const freeing = new FreeingCommits(upload)
-  const volumeDeps = { ...env, objects: storeObjects(deps, objects, freeing) }
+  const port = storeObjects(deps, objects, freeing)
+  const volumeDeps = { ...env, objects: options.volumeObjects?.(port) ?? port }
   const volumes = createVolumes(volumeDeps, { write: options.write, tuning })
   const taskReports = options.process && reportOwnTasks(env, meta, options.process)
   let closing: Promise<void> | undefined

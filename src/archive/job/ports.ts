@@ -16,7 +16,11 @@ export interface RehearsalRequest {
   readonly point: ListedPoint
   /** From the last report. Empty at first. */
   readonly cursor: string
-  readonly onProgress: (count: WorkCount) => void
+  /** Saves the cursor early, for a rehearsal that is interrupted. */
+  readonly onCursor: (cursor: string) => void
+  /** Bytes for each second. 0: no limit. */
+  readonly rate: number
+  readonly onProgress: (count: Omit<WorkCount, 'work'>) => void
   readonly signal: AbortSignal
 }
 

@@ -2,6 +2,7 @@
 
 import { isPostdated } from '../../core/meta/time/hold.ts'
 import { isDataFile } from '../../core/archive/names.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import {
   type ArchiveAccess,
   archiveAccessOf,
@@ -123,8 +124,18 @@ class ArchiveTasks implements TaskBodies {
       point = restorable(await archive.points()).at(-1)
       if (point === undefined) return without('failed', 'the store has no readable point: run "holdfast archive run"')
       this.#rehearsing = point.id
-      const request = { archive, access: this.#access, point, cursor, onProgress, signal }
-      return (await this.#ports.rehearse?.(request)) ?? without('skipped', 'this archiver cannot rehearse')
+      const onCursor = (next: string): void => context.update({ rehearsalCursor: next })
+      const request = { access: this.#access, rate: this.#spec.rate, point, cursor, onCursor, onProgress, signal }
+      const { env, rehearse } = this.#ports
+      if (rehearse === undefined) return without('skipped', 'this archiver cannot rehearse')
+      // The operator has one key, not all those of this machine. The listing finds the earlier ones.
+      const only = archive.masterKeys().filter((key) => masterKeyCheck(env.crypto, key) === point?.image.masterKeyCheck)
+      return this.#using(
+        context,
+        'read',
+        (own) => own.points().then(() => rehearse({ ...request, archive: own })),
+        only,
+      )
     }).catch((error: unknown) => without('failed', asStoreError(error, 'rehearse').message))
     throwIfAborted(signal)
     const { damagedFiles, cursor: rehearsalCursor, ...result } = report
@@ -162,7 +173,12 @@ class ArchiveTasks implements TaskBodies {
   }
 
   /** Only the tasks that write use the cache, because they run one at a time. */
-  async #using<T>(context: TaskContext, mode: 'read' | 'write', use: (archive: Archive) => Promise<T>): Promise<T> {
+  async #using<T>(
+    context: TaskContext,
+    mode: 'read' | 'write',
+    use: (archive: Archive) => Promise<T>,
+    keys?: readonly Uint8Array[],
+  ): Promise<T> {
     const ports = this.#ports
     const { signal } = context
     const files = ports.openFiles(this.#access, signal)
@@ -171,7 +187,9 @@ class ArchiveTasks implements TaskBodies {
     const damaged = new Set<string>()
     const onDamage = (name: string): void => void (damaged.size < jobLimits.notesMax && damaged.add(name))
     try {
-      return await use(openArchive(ports.env, { files, masterKeys: await ports.masterKeys(), cache, onDamage }))
+      return await use(
+        openArchive(ports.env, { files, masterKeys: keys ?? (await ports.masterKeys()), cache, onDamage }),
+      )
     } finally {
       await this.#noteDamage(context, [...damaged])
     }

@@ -21,13 +21,17 @@ export function replicasOn(disks: number): number {
   return Math.min(disks, copiesDefault)
 }
 
+export function stateBytesOf({ objects, chunks }: Pick<ImageHead, 'objects' | 'chunks'>): number {
+  return (objects + chunks) * metadataBytes
+}
+
 /** Throws NO_SPACE. Without `disks`, it checks only the data directory. */
 export function checkSpace(
   { objects, chunks, bytes }: Pick<ImageHead, 'objects' | 'chunks' | 'bytes'>,
   data: Room,
   disks: readonly Room[],
 ): void {
-  const stateBytes = (objects + chunks) * metadataBytes
+  const stateBytes = stateBytesOf({ objects, chunks })
   if (data.roomBytes < stateBytes) {
     const has = `the data directory has ${showBytes(Math.max(0, data.roomBytes))} above its reserve`
     throw new StoreError(

@@ -9,6 +9,8 @@ const hourMs = 60 * minuteMs
 const dayMs = 24 * hourMs
 export const rehearsalEveryMs: number = 7 * dayMs
 const firstRehearsalMs = 5 * minuteMs
+/** A store that damages every file must not cause an endless series of points and rehearsals. */
+const quickRehearsalsMax = 3
 const refillEveryMs = 30_000
 /** Reading the metadata takes at most this share of the time, unless the operator sets the interval. */
 const scanShare = 0.1
@@ -30,6 +32,14 @@ function retryMs(task: ArchiveTask, failures: number, intervalMs: number): numbe
   if (task === 'rehearsal') return Math.min(dayMs, hourMs * 2 ** (failures - 1))
   const longestMs = task === 'point' ? intervalMs / 4 : task === 'prune' ? hourMs : 5 * minuteMs
   return Math.min(longestMs, 2000 * 4 ** (failures - 1))
+}
+
+/** Damage makes a point due. The next complete point makes a failed rehearsal due, which clears its alert. */
+function followsFailedRehearsal(task: ArchiveTask, { runs = {}, rehearsal, newest }: ArchiveState): boolean {
+  const { point, rehearsal: last } = runs
+  if (!last?.failure || !point || point.failure || last.failure.count > quickRehearsalsMax) return false
+  if (point.startedMs < last.endedMs) return task === 'point' && (rehearsal?.damagedFiles ?? 0) > 0
+  return task === 'rehearsal' && rehearsal?.outcome === 'failed' && newest?.state === 'complete'
 }
 
 /** The time from which the wait counts, and its length. Without that time, the task is due. */
@@ -63,6 +73,8 @@ export function dueInMs(task: ArchiveTask, spec: ArchiveSpec, state: ArchiveStat
   if (isRequested(task, spec, state)) return 0
   if ((task === 'prune' || task === 'rehearsal') && (spec.readOnly || state.newest === undefined)) return Infinity
   const [fromMs, waitMs] = waitOf(task, spec, state, state.runs?.[task])
+  const isOrdered = Object.values(state.runs ?? {}).every(({ endedMs }) => endedMs <= nowMs)
+  if (isOrdered && followsFailedRehearsal(task, state)) return 0
   // After cluster time was set back, the wait could last for years.
   return fromMs === undefined || isPostdated(fromMs, nowMs) ? 0 : fromMs + waitMs - nowMs
 }

@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { diskIdentityName } from '../../model/identity-names.ts'
-import { readGuarded } from '../node/disks/hung-disks.ts'
+import { readGuarded, unlessHung } from '../node/disks/hung-disks.ts'
 import { archiverArguments, type Layout } from '../server/child-arguments.ts'
 import type { ArchiverStart } from '../supervisor/jobs.ts'
-import { scratchFolderName } from './scratch-folders.ts'
+import { removeRehearsals, scratchFolderName } from './scratch-folders.ts'
 
 /** Rejects if the disk takes no writes. An empty mount point gets no folder. */
 async function freeBytes(disk: string): Promise<number> {
@@ -37,7 +37,12 @@ export function serverArchiver(layout: Layout, assignment: () => Assignment): ()
     const { member } = assignment()
     // Only a member has the master key.
     if (member?.state !== 'member') return undefined
-    disk = await chooseDisk(layout.settings.disks, disk)
+    const { disks } = layout.settings
+    const isFirst = disk === undefined
+    disk = await chooseDisk(disks, disk)
+    // Before a power failure, the archiver may have used another disk. Not awaited, because that disk may hang.
+    for (const other of disks.filter((one) => isFirst && one !== disk))
+      unlessHung(other, () => removeRehearsals(join(other, scratchFolderName))).catch(() => undefined)
     const directory = join(disk, scratchFolderName)
     return { id: member.id, directory, args: () => archiverArguments(layout, assignment(), member.id, directory) }
   }

@@ -10,6 +10,7 @@ import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import type { Env } from '../../ports/env.ts'
 import type { JobRunners } from '../../replication/jobs/supervisor.ts'
 import { openFiles } from './files.ts'
+import { rehearsalsIn } from './rehearsal/launch.ts'
 import { jobFolder } from './scratch-folders.ts'
 
 export function archiverRunners(env: Env, directory: string, masterKeys: () => Uint8Array[]): JobRunners {
@@ -19,5 +20,8 @@ export function archiverRunners(env: Env, directory: string, masterKeys: () => U
     openFiles,
     scratch: (job, use) => openScratch(join(directory, jobFolder(job), use)),
   }
-  return { archive: archiveRunner(ports), 'archive-get': getRunner(ports) }
+  return {
+    archive: archiveRunner({ ...ports, rehearse: rehearsalsIn(ports.env, directory) }),
+    'archive-get': getRunner(ports),
+  }
 }

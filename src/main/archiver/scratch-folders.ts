@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { Job } from '../../model/replication/jobs.ts'
 
 export const scratchFolderName = 'archive-scratch'
+export const rehearsalPrefix = 'archive-rehearsal-'
 
 export function jobFolder({ number }: Pick<Job, 'number'>): string {
   return `archive-job-${number}`
@@ -17,5 +18,13 @@ export async function removeOldFolders(directory: string, jobs: readonly Job[], 
     // A job with a higher number is newer than the list.
     const isOld = Number(/^archive-job-(\d+)$/.exec(name)?.[1]) <= revision && !wanted.has(name)
     if (isOld) await rm(join(directory, name), { recursive: true, force: true }).catch(() => undefined)
+  }
+}
+
+/** Call it only while no rehearsal runs in `directory`. */
+export async function removeRehearsals(directory: string): Promise<void> {
+  for (const name of await readdir(directory).catch(() => [])) {
+    if (name.startsWith(rehearsalPrefix))
+      await rm(join(directory, name), { recursive: true, force: true }).catch(() => undefined)
   }
 }

@@ -205,7 +205,7 @@ describe('the job of an archive', () => {
       const { archives, status } = await start(site, {}, async ({ archive, point, cursor }) => {
         const names: string[] = []
         for await (const batch of archive.filesOf([point])) names.push(...batch)
-        if (cursor !== '' && !names.includes(cursor)) return passed
+        if (cursor !== '' && !names.includes(cursor)) return { ...passed, cursor }
         const damaged = names.find((name) => name.startsWith('tables/'))!
         return { ...passed, outcome: 'failed', cause: 'a file is damaged', damagedFiles: [damaged], cursor: damaged }
       })

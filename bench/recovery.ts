@@ -26,11 +26,12 @@ const known = [
   'power-cut',
   'lose-metadata',
   'lose-site',
+  'lose-everything',
 ] as const
 type Drill = (typeof known)[number]
 
 /** These drills compare no service figures, and refuse tolerances. */
-const withoutTolerances: readonly Drill[] = ['kill-volume-gateway', 'lose-site']
+const withoutTolerances: readonly Drill[] = ['kill-volume-gateway', 'lose-site', 'lose-everything']
 /** Latency before and after the failure is not measured here, so its noise must not end the run. */
 const wideTolerances = ['--response-time', '500', '--throughput', '90', '--cpu', '100']
 
@@ -58,14 +59,14 @@ const runs = countOf('--runs', values.runs)
 const seconds = countOf('--seconds', values.seconds)
 
 function figuresOf(report: DrillReport): Figures {
-  const { siteLoss, metadataLoss, takeover, load, verified } = report
+  const { siteLoss, metadataLoss, totalLoss, takeover, load, verified } = report
   const at = (name: TimelineName): number | null => report.timeline.find((point) => point.name === name)?.atMs ?? null
-  const lost = siteLoss?.notArrived ?? metadataLoss?.lostWrites ?? []
-  // The timelines of a site and of a volume mark the steps of a takeover, not those of a repair.
-  const isTakeover = siteLoss !== undefined || takeover !== undefined
+  const lost = siteLoss?.notArrived ?? (metadataLoss ?? totalLoss)?.lostWrites ?? []
+  // The timelines of a site, an archive and a volume mark the steps of a takeover, not those of a repair.
+  const isTakeover = (siteLoss ?? totalLoss ?? takeover) !== undefined
   return {
     outageMs: isTakeover
-      ? (siteLoss?.rtoMs ?? takeover?.outageMs ?? null)
+      ? (siteLoss?.rtoMs ?? (totalLoss ?? takeover)?.outageMs ?? null)
       : (metadataLoss?.outageMs ?? load.longestGapMs),
     detectedMs: isTakeover ? null : at('T1'),
     redundantMs: isTakeover ? null : at('T3'),

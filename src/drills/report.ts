@@ -10,6 +10,7 @@ import type {
   NotArrived,
   SiteLoss,
   TimelinePoint,
+  TotalLoss,
   VolumeTakeover,
 } from './types.ts'
 
@@ -105,12 +106,24 @@ function metadataLossLines(loss: MetadataLoss): string[] {
   ]
 }
 
+function totalLossLines({ restoreMs, outageMs, lostMs, lostWrites }: TotalLoss): string[] {
+  if (restoreMs === null || outageMs === null || lostMs === null) return []
+  return [
+    `Outage: ${showSpan(outageMs)}, from the kill to the first acknowledged write. The restore took ${showSpan(restoreMs)}.`,
+    `Lost: the last ${showSpan(lostMs)}, with the ${lostWrites.length} acknowledged writes after the newest point.`,
+  ]
+}
+
 /** The acknowledged writes that site B lacked after its promotion, or that a restore lost. Other drills have no rows. */
-export function missingWrites({ siteLoss, metadataLoss }: DrillReport): { header: string[]; rows: string[][] } {
+export function missingWrites({ siteLoss, metadataLoss, totalLoss }: DrillReport): {
+  header: string[]
+  rows: string[][]
+} {
   const what = ({ kind, bytes }: Pick<NotArrived, 'kind' | 'bytes'>): string =>
     kind === 'put' ? `put of ${bytes} bytes` : 'delete'
-  if (metadataLoss !== undefined) {
-    const rows = metadataLoss.lostWrites.map((write) => [write.key, what(write), showSince(write)])
+  const restored = metadataLoss ?? totalLoss
+  if (restored !== undefined) {
+    const rows = restored.lostWrites.map((write) => [write.key, what(write), showSince(write)])
     return { header: ['lost', 'write', 'acknowledged'], rows }
   }
   const show = (fact: boolean | null): string => (fact === null ? '-' : fact ? 'yes' : 'FAILED')
@@ -129,13 +142,14 @@ export function missingWrites({ siteLoss, metadataLoss }: DrillReport): { header
 
 /** One sentence on the workload and one on the verification, after the figures of a lost site or a takeover. */
 export function loadLines(report: DrillReport): string[] {
-  const { load, verified, siteLoss, takeover, conversion, metadataLoss } = report
+  const { load, verified, siteLoss, takeover, conversion, metadataLoss, totalLoss } = report
   if (takeover !== undefined) return takeoverLines(report, takeover)
   const { puts, gets, deletes, failed, acknowledgedBytes, longestGapMs } = load
   const gap =
     longestGapMs === 0 ? 'service was never interrupted' : `the longest interruption was ${showSpan(longestGapMs)}`
   const lost = verified.lost.length
   const clients = `Clients made ${puts} puts (${mib(acknowledgedBytes)}), ${gets} gets and ${deletes} deletes; ${failed} failed, and ${gap}.`
+  if (totalLoss?.lostMs === null) return [clients, 'Nothing was read back.']
   if (siteLoss !== undefined) {
     const isVerified = verified.objects + verified.deleted > 0
     const outcome =
@@ -149,8 +163,9 @@ export function loadLines(report: DrillReport): string[] {
   return [
     ...(conversion === undefined ? [] : [conversionLine(conversion)]),
     ...(metadataLoss === undefined ? [] : metadataLossLines(metadataLoss)),
+    ...(totalLoss === undefined ? [] : totalLossLines(totalLoss)),
     clients,
-    `Read back and verified byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted objects stayed deleted. ${lost === 0 ? `Nothing ${metadataLoss === undefined ? '' : 'else '}was lost.` : `${lost} OBJECTS DO NOT MATCH WHAT WAS ACKNOWLEDGED.`}`,
+    `Read back and verified byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted objects stayed deleted. ${lost === 0 ? `Nothing ${(metadataLoss ?? totalLoss) === undefined ? '' : 'else '}was lost.` : `${lost} OBJECTS DO NOT MATCH WHAT WAS ACKNOWLEDGED.`}`,
   ]
 }
 

@@ -7,6 +7,7 @@ import { StoreError } from '../model/errors.ts'
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
 import { loseMetadata } from './metadata/lose-metadata.ts'
 import type { Scenario } from './scenario.ts'
+import { loseEverything } from './archive/summary.ts'
 import { loseSite } from './site/summary.ts'
 import type { Stage } from './stage.ts'
 import type { Targets } from '../model/drills/live.ts'
@@ -320,4 +321,5 @@ export const allDrills: readonly ScenarioSummary[] = [
   ...scenarios.map(({ name, title, about, needs }) => ({ name, title, about, needs })),
   killVolumeGateway,
   loseSite,
+  loseEverything,
 ]

@@ -168,6 +168,13 @@ export interface MetadataLoss {
   readonly lostWrites: readonly Pick<NotArrived, 'key' | 'kind' | 'bytes' | 'atMs'>[]
 }
 
+/** The figures of the drill lose-everything, as in `MetadataLoss`. A time is null if the drill ended before it was measured. */
+export interface TotalLoss extends Pick<MetadataLoss, 'lostWrites'> {
+  readonly restoreMs: number | null
+  readonly outageMs: number | null
+  readonly lostMs: number | null
+}
+
 export interface DrillReport {
   readonly scenario: ScenarioSummary
   /** True if nothing was lost and all metrics are within tolerance. */
@@ -210,6 +217,8 @@ export interface DrillReport {
   readonly conversion?: ConversionLoss
   /** Only in a report of lose-metadata. Its `lostWrites` are expected, and are not in `verified.lost`. */
   readonly metadataLoss?: MetadataLoss
+  /** Only in a report of lose-everything, which has no `checks`. Its `lostWrites` came after the point. */
+  readonly totalLoss?: TotalLoss
   readonly series: LoadSeries
   /** The incidents that the drill caused, with their decisions. */
   readonly incidents: readonly Incident[]

@@ -149,8 +149,8 @@ function LatencyChart({ drill, slices }: { readonly drill: Drill; readonly slice
 function stepsOf(drill: Drill): readonly Step[] {
   return points.map(([name, what]) => {
     const point = drill.points.find((one) => one.name === name)
-    // T2 and T3 depend on the scenario, so the drill supplies their text. In two drills, all points do.
-    const hasOwnPoints = drill.scenario === 'lose-site' || drill.scenario === 'kill-volume-gateway'
+    // T2 and T3 depend on the scenario, so the drill supplies their text. In three drills, all points do.
+    const hasOwnPoints = ['lose-site', 'lose-everything', 'kill-volume-gateway'].includes(drill.scenario)
     const said = name === 'T2' || name === 'T3' || hasOwnPoints ? point?.what : undefined
     return {
       name,

@@ -39,7 +39,6 @@ const pollMs = 100
 
 class SiteDrill {
   readonly #world: TwoSiteWorld
-  readonly #request: DrillRequest
   readonly #record: Recorder
   readonly #signal: AbortSignal
   readonly #load: WriteLoad
@@ -47,7 +46,6 @@ class SiteDrill {
   constructor(world: TwoSiteWorld, request: DrillRequest, emit: (event: DrillEvent) => void, signal: AbortSignal) {
     const { clock, stores } = world
     this.#world = world
-    this.#request = request
     this.#record = new Recorder({ clock: world.clock, request, emit, signal })
     this.#signal = signal
     this.#load = new WriteLoad({
@@ -213,23 +211,17 @@ class SiteDrill {
 
   #report(seen: Observations): DrillReport {
     const { clock, cluster } = this.#world
-    const { series, writes, startMs, failed, errors } = this.#load
+    const { series, writes, startMs, errors } = this.#load
     const judged = judge(seen)
     const killedMs = seen.killedMs - this.#record.offsetMs
     const lastWriteMs = (writes.at(-1)?.acknowledgedMs ?? seen.killedMs) - this.#record.offsetMs
     const endMs = seen.final === undefined ? clock.monotonicMs() : lastWriteMs
-    const puts = writes.filter(({ kind }) => kind === 'put').length
     return this.#record.report({
       scenario: loseSite,
       ...judged,
       load: {
-        seed: this.#request.seed ?? 1,
-        puts,
-        gets: 0,
-        deletes: writes.length - puts,
-        failed,
+        ...this.#load.totals(),
         errors: since(seen.killedMs, errors),
-        acknowledgedBytes: writes.reduce((sum, { bytes }) => sum + bytes, 0),
         longestGapMs: series.longestGapMs(killedMs, endMs),
       },
       series: series.columns(startMs, endMs, killedMs),

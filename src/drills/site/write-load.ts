@@ -1,5 +1,5 @@
 /**
- * The workload of the drill lose-site. It puts, overwrites and deletes objects in a bucket with versioning, and records
+ * The workload of lose-site and lose-everything. It puts, overwrites and deletes objects in a bucket with versioning, and records
  * every acknowledgement. Each write therefore has a version id under which both sites must keep it.
  */
 
@@ -10,7 +10,7 @@ import type { Store } from '../../sdk/api/types.ts'
 import { Scope, sleep } from '../../sdk/call/scope.ts'
 import { contentOf } from '../content.ts'
 import { Series } from '../series.ts'
-import { type LoadSlice, sliceMs } from '../types.ts'
+import { type DrillReport, type LoadSlice, sliceMs } from '../types.ts'
 
 const workers = 4
 const everyMs = 100
@@ -121,6 +121,13 @@ export class WriteLoad {
   async close(): Promise<void> {
     this.#timer?.cancel()
     await this.cancel().catch(() => undefined)
+  }
+
+  totals(): Omit<DrillReport['load'], 'errors' | 'longestGapMs'> {
+    const { writes, failed } = this
+    const puts = writes.filter(({ kind }) => kind === 'put').length
+    const acknowledgedBytes = writes.reduce((sum, { bytes }) => sum + bytes, 0)
+    return { seed: this.#parts.seed, puts, gets: 0, deletes: writes.length - puts, failed, acknowledgedBytes }
   }
 
   #tick(): void {

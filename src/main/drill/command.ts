@@ -14,6 +14,7 @@ import {
   verdictOf,
 } from '../../drills/report.ts'
 import { renderSchedule } from '../../drills/schedule.ts'
+import { loseEverything } from '../../drills/archive/summary.ts'
 import { loseSite } from '../../drills/site/summary.ts'
 import type { DrillEvent, DrillReport, DrillRequest } from '../../drills/types.ts'
 import { killVolumeGateway } from '../../drills/volume/summary.ts'
@@ -91,6 +92,11 @@ const ownRunners = [
     name: loseSite.name,
     why: 'it kills a whole cluster, so it runs only on two temporary ones',
     measures: 'RPO and RTO',
+  },
+  {
+    name: loseEverything.name,
+    why: 'it deletes a whole cluster, so it runs only on a temporary one',
+    measures: 'the outage and the loss',
   },
   {
     name: killVolumeGateway.name,

@@ -10,6 +10,7 @@ import { runRegistered } from '../../drills/live/session.ts'
 import { loseMetadata, untilBackedUp } from '../../drills/metadata/lose-metadata.ts'
 import type { Scenario } from '../../drills/scenario.ts'
 import { allDrills, scenarios } from '../../drills/scenarios.ts'
+import { loseEverything } from '../../drills/archive/summary.ts'
 import { loseSite } from '../../drills/site/summary.ts'
 import type { DrillEvent, DrillReport, DrillRequest, DrillRunner } from '../../drills/types.ts'
 import type { VolumeWorld } from '../../drills/volume/run.ts'
@@ -162,6 +163,8 @@ export async function drillOnTemporaryCluster(
   if (request.scenario === loseSite.name) return drillOnTwoSites(request, watch, signal, { proxies: false, ...options })
   if (request.scenario === killVolumeGateway.name)
     return drillOnVolume(request, watch, signal, { proxies: false, ...options })
+  if (request.scenario === loseEverything.name)
+    return (await import('./lose-everything.ts')).drillOnArchive(request, watch, signal)
   if (request.scenario === loseMetadata.name) return drillOnServers(request, watch, signal, onReady)
   const scenario = findScenario(request.scenario)
   const clock = createNodeClock()

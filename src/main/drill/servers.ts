@@ -1,17 +1,20 @@
 /**
- * Temporary machines of `holdfast server` with default settings, for the drill lose-metadata.
+ * Temporary machines of `holdfast server` with default settings, for the drills lose-metadata and lose-everything.
  *
  * Invariant: `close` leaves no process or file. If this process dies first, the servers exit.
  */
 
+import { execFile } from 'node:child_process'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import { environmentName } from '../../config/environment.ts'
 import { serverOptions, serverVariables } from '../../config/options/server.ts'
 import { masterKeyVariable } from '../../config/secrets.ts'
 import type { DiskBackups } from '../../drills/metadata/disk-backups.ts'
+import type { Credentials } from '../../model/access/security.ts'
 import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { FaultAction, FaultInjector } from '../../ports/fault-injector.ts'
@@ -22,9 +25,12 @@ import { isPortFree } from '../local/ports.ts'
 import { securityEntry } from '../local/secure.ts'
 import { directorySecurity } from '../local/security-files.ts'
 import { upHost } from '../local/up-plan.ts'
-import { NodeProcess } from '../supervisor/node-process.ts'
+import { cliPath, NodeProcess } from '../supervisor/node-process.ts'
 
 const names = ['s1', 's2', 's3'] as const
+const storeName = 'store'
+const restoredName = 'restored'
+const allNames = [...names, storeName, restoredName]
 /** Of the meta node, the storage node, S3 and the console. The machines have consecutive first ports. */
 const portOffsets = [0, storagePortOffset, 80, 90]
 /** Below the ephemeral port range. */
@@ -32,13 +38,18 @@ const portRanges = { first: 20_000, count: 100, ports: 100 }
 const pollMs = 20
 const readyMs = 120_000
 /** These would give the drill the disks and the keys of the real server on this machine. */
-const hidden = [...serverOptions.map(({ name }) => environmentName(name)), ...serverVariables, masterKeyVariable]
+const hidden = [
+  ...serverOptions.map(({ name }) => environmentName(name)),
+  ...serverVariables,
+  masterKeyVariable,
+  ...Object.keys(process.env).filter((name) => name.startsWith('AWS_')),
+]
 
 async function freeFirstPort(): Promise<number> {
   for (let step = 0; step < portRanges.count; step++) {
     // Concurrent drills begin at different ranges.
     const first = portRanges.first + ((process.pid + step) % portRanges.count) * portRanges.ports
-    const ports = names.flatMap((_, at) => portOffsets.map((offset) => first + at + offset))
+    const ports = allNames.flatMap((_, at) => portOffsets.map((offset) => first + at + offset))
     if ((await Promise.all(ports.map((port) => isPortFree(upHost, port)))).every(Boolean)) return first
   }
   throw new StoreError('PORT_IN_USE', `cannot find free ports for the drill from ${portRanges.first} up`)
@@ -67,36 +78,77 @@ export class DrillServers implements FaultInjector, DiskBackups {
   async start(): Promise<Connection> {
     const [first, ...others] = names
     const dir = this.#dirOf(first)
-    const place = (name: string, at: number): string[] => {
-      const disk = join(this.#root, `${name}-disk`)
-      return [
-        '--machine',
-        name,
-        '--listen',
-        upHost,
-        '--port',
-        String(this.#port + at),
-        '--disk',
-        disk,
-        '--gateway-workers',
-        '1',
-      ]
-    }
-    await this.#serve(first, ['--init', ...place(first, 0)])
-    const joining = ['--join', `${upHost}:${this.#port}`, '--token-file', join(dir, 'join-token')]
-    await Promise.all(others.map((name, at) => this.#serve(name, [...joining, ...place(name, at + 1)])))
+    await this.#serve(first, ['--init', ...this.#place(first)])
+    const joining = ['--join', this.#addressOf(first), '--token-file', join(dir, 'join-token')]
+    await Promise.all(others.map((name) => this.#serve(name, [...joining, ...this.#place(name)])))
+    return this.#connectionTo(names)
+  }
+
+  /** Starts a separate cluster of one process. `origin` is its S3 endpoint. */
+  async startStore(): Promise<Connection & { readonly origin: string }> {
+    await this.#serve(storeName, ['--init', '--single', '--s3-tls', 'off', ...this.#place(storeName)])
+    return { ...this.#connectionTo([storeName]), origin: readClusterFile(this.#dirOf(storeName))?.s3?.endpoint ?? '' }
+  }
+
+  /** Resolves to the path of the file, which `destroyAll` leaves. */
+  async exportMasterKey(): Promise<string> {
+    const file = join(this.#root, 'master.key')
+    const args = [cliPath, 'master-key', 'export', file, '--dir', this.#dirOf(names[0])]
+    // A variable could name the real cluster.
+    await promisify(execFile)(process.execPath, args, { env: { HOME: this.#root }, signal: this.#signal })
+    return file
+  }
+
+  async destroyAll(): Promise<void> {
+    await this.act('kill', names)
+    for (const name of names.flatMap((one) => [one, `${one}-disk`]))
+      await rm(this.#dirOf(name), { recursive: true, maxRetries: 3 })
+  }
+
+  restoreFrom(url: string, key: Credentials, masterKeyFile: string): Promise<unknown> {
+    const flags = ['--from', url, '--master-key-file', masterKeyFile, ...this.#place(restoredName)]
+    return this.restore(restoredName, flags, {
+      AWS_ACCESS_KEY_ID: key.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: key.secretAccessKey,
+    })
+  }
+
+  startRestored(): Promise<void> {
+    return this.#serve(restoredName, [])
+  }
+
+  get restoredAddress(): string {
+    return this.#addressOf(restoredName)
+  }
+
+  #addressOf(name: string): string {
+    return `${upHost}:${this.#port + allNames.indexOf(name)}`
+  }
+
+  #place(name: string): string[] {
+    const [port, disk] = [String(this.#port + allNames.indexOf(name)), this.#dirOf(`${name}-disk`)]
+    return ['--machine', name, '--listen', upHost, '--port', port, '--disk', disk, '--gateway-workers', '1']
+  }
+
+  #connectionTo(machines: readonly [string, ...string[]]): Connection {
+    const dir = this.#dirOf(machines[0])
     const stored = directorySecurity(dir, securityEntry(dir))
-    return { meta: names.map((_, at) => `${upHost}:${this.#port + at}`), ca: stored.ca, ...stored.identity() }
+    return { meta: machines.map((name) => this.#addressOf(name)), ca: stored.ca, ...stored.identity() }
   }
 
   #dirOf(name: string): string {
     return join(this.#root, name)
   }
 
-  #spawn(name: string, flags: readonly string[], logName: string = name): NodeProcess {
+  #spawn(
+    name: string,
+    flags: readonly string[],
+    logName: string = name,
+    variables: Record<string, string> = {},
+  ): NodeProcess {
     this.#signal.throwIfAborted()
     const args = ['server', '--data', this.#dirOf(name), ...flags]
-    const server = new NodeProcess(name, 'meta', args, this.#root, { logName, hidden })
+    const server = new NodeProcess(name, 'meta', args, this.#root, { logName, hidden, variables })
     this.#processes.set(name, server)
     return server
   }
@@ -145,8 +197,12 @@ export class DrillServers implements FaultInjector, DiskBackups {
     for (const name of names) await rm(join(this.#dirOf(name), 'meta'), { recursive: true, maxRetries: 3 })
   }
 
-  async restore(name: string): ReturnType<DiskBackups['restore']> {
-    const command = this.#spawn(name, ['--restore', '--json'], 'restore')
+  async restore(
+    name: string,
+    flags: readonly string[] = [],
+    variables?: Record<string, string>,
+  ): ReturnType<DiskBackups['restore']> {
+    const command = this.#spawn(name, ['--restore', '--json', ...flags], 'restore', variables)
     await command.ended
     const [report] = /^\{"restored":true.*$/m.exec(await readFile(command.logPath, 'utf8')) ?? []
     if (report === undefined) throw new StoreError('UNAVAILABLE', `the restore failed: ${command.lastLine()}`)

@@ -57,6 +57,8 @@ export interface ProcessOptions {
   readonly defaults?: Readonly<Record<string, string>>
   /** Variables that the process does not inherit. */
   readonly hidden?: readonly string[]
+  /** Variables that the process gets in any case. */
+  readonly variables?: Readonly<Record<string, string>>
   /** Flags of Node.js itself. */
   readonly nodeFlags?: readonly string[]
 }
@@ -83,6 +85,7 @@ export class NodeProcess {
     this.#nodeFlags = options.nodeFlags ?? []
     this.#environment = { ...options.defaults, ...process.env }
     for (const name of options.hidden ?? []) delete this.#environment[name]
+    Object.assign(this.#environment, options.variables)
     this.logPath = join(logs, `${options.logName ?? id}.log`)
     this.#child = this.#spawn()
     this.ended = this.#watch()

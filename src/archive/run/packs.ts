@@ -9,11 +9,12 @@ import type { ArchiveWriter, Batches, Point } from '../types.ts'
 import { inBatches, type SentPack } from './tables.ts'
 import type { RunOptions } from './types.ts'
 
-const packBytesMax = 32 * 2 ** 20
+/** A pack is in memory twice, and encrypting it blocks the event loop, which `--single` shares with S3. */
+const packBytesMax = 16 * 2 ** 20
 /** A pack is sent at the speed of the link. With a low rate it is smaller, so that it fills the link only briefly. */
 const packSecondsMax = 10
 const packChunksMax = 16_384
-const packsAtOnce = 2
+const packsAtOnce = 3
 const namedChunksMax = 250_000
 
 /** The chunks that one pass could not read. */

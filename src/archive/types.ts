@@ -92,7 +92,7 @@ export interface Archive {
   removePoint(point: Point): Promise<boolean>
   /**
    * Reads and verifies chunks, in the given order, with bounded read-ahead. Neighbours in a pack share a request. Each comes
-   * from the first of `points` that has it intact with the same id, length and root. At most 17 of them are searched.
+   * from the first of `points` that has it intact with the same id, length and root. Of many points, only some are searched.
    */
   readChunks(points: readonly Point[], chunks: Batches<PageChunk>): Batches<ChunkRead>
   /** Reads each copy of a file from the store. Resolves to false if one is damaged or missing. */

@@ -59,7 +59,8 @@ function searched(points: readonly Point[]): Point[] {
   const first = ordered.findIndex((point) => point === points[0])
   const near = [0, 1, 2, 3, 4, 16, 64, 256].flatMap((distance) => [first - distance, first + distance])
   const kept = new Set([0, ...near, ordered.length - 1].map((at) => ordered[at]))
-  return points.filter((point) => kept.has(point))
+  // A restore of the metadata can bring back chunks that only a few of the points before it hold.
+  return points.filter((point) => kept.has(point) || point.image.incarnation < (points[0]?.image.incarnation ?? 0))
 }
 
 function openWriter(reader: TableReader, options: WriteOptions, damaged: ReadonlySet<string>): ArchiveWriter {

@@ -148,9 +148,13 @@ function alerterOf({ values }: Start): Alerter {
 async function restore(start: Start, environment: NodeJS.ProcessEnv, stopping: AbortSignal): Promise<void> {
   if (start.values.byName['from'] === undefined)
     return (await import('./setup/restore.ts')).restoreCluster(start, environment, stopping)
-  const runNodes: RunNodes = (checked, ready, signal) => {
+  const runNodes: RunNodes = async (checked, ready, signal) => {
     const alerter = alerterOf(start)
-    return runOnce(checked, { ...start, ready }, alerter, signal).finally(() => alerter.stop())
+    try {
+      return await runOnce(checked, { ...start, ready }, alerter, signal)
+    } finally {
+      await alerter.stop()
+    }
   }
   return (await import('./archive-restore/command.ts')).restoreFromArchive(start, environment, runNodes, stopping)
 }

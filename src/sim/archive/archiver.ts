@@ -23,10 +23,11 @@ export function openFiles(env: ArchiveEnv, s3: MemoryS3, access: ArchiveAccess, 
     send: async (request, signal) => {
       const travel = (): Promise<void> => sleep(env.clock, 1 + 10 * env.entropy.unit(), signal)
       await travel()
-      return s3
-        .openHttp(...options)
-        .send(request, signal)
-        .finally(travel)
+      try {
+        return await s3.openHttp(...options).send(request, signal)
+      } finally {
+        await travel()
+      }
     },
     close: () => undefined,
   })

@@ -161,7 +161,11 @@ describe('archive get', () => {
       const size = 256 * 1024
       const read = async (name: string): Promise<string> => {
         const opened = await volumes.open(name)
-        return sumOf(await opened.read(0, size).finally(() => opened.close()))
+        try {
+          return sumOf(await opened.read(0, size))
+        } finally {
+          await opened.close()
+        }
       }
       await volumes.create('vm', { size })
       const volume = await volumes.open('vm', { mode: 'write-through' })

@@ -126,7 +126,7 @@ describe('archive pruning', () => {
   it('rule 5: changes nothing without the lease', async () => {
     const confirmLease = (): Promise<void> => Promise.reject(new StoreError('FENCED', 'the lease has ended'))
     for (const makeWork of [() => undefined, () => site.pack(), () => site.pass(dayMs)]) {
-      await makeWork()
+      await Promise.resolve(makeWork())
       const before = site.names()
       await assert.rejects(site.prune({ confirmLease }), { code: 'FENCED' })
       assert.deepEqual(site.names(), before)

@@ -20,7 +20,8 @@ async function loseNode(rig: Rig): Promise<number> {
   return at
 }
 
-const holders = ({ disks, archived }: Rig): number => disks.filter((disk) => disk.holds([...archived.keys()][0]!)).length
+const holders = ({ disks, archived }: Rig): number =>
+  disks.filter((disk) => disk.holds([...archived.keys()][0]!)).length
 
 describe('archive: refill of lost chunks', () => {
   it('replaces corrupt replicas on the only disk, but no readable chunk, and only with matching bytes', () =>

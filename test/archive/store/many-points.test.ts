@@ -22,5 +22,9 @@ describe('an archive with many points', () => {
     const reads = (await collected(archive.readChunks(points, batches([resent, lost])))).flat()
     expect(reads.map((read) => ('error' in read ? read.error.code : read.bytes.length))).to.eql([6, 'NOT_FOUND'])
     expect(requests).to.be.below(40)
+
+    const restored = { ...points[0]!, image: { ...points[0]!.image, incarnation: 3 } }
+    const all = points.with(0, restored).with(9, { ...(await addPoint(archive, 101, [lost])), sequence: 10 })
+    expect((await collected(archive.readChunks(all, batches([lost])))).flat()[0]).to.have.property('bytes')
   })
 })

@@ -171,7 +171,7 @@ requires('minio').describe('long: the commands of the archive', () => {
     if (victim.role !== 'leader') await machine('a').ok(`meta transfer ${victim.id}`)
     own = victim.machine === 'a' ? 'b' : 'a'
     let killed: Promise<void> | undefined
-    const onProgress = (): void => void (killed ??= machine(victim.machine).kill())
+    const onProgress = (): void => void (killed ??= machine(victim.machine!).kill())
     const point = await machine(own).withStore((store) => archivesOf(store).run({ wait: true, onProgress }))
     expect(killed).to.be.instanceOf(Promise)
     await killed

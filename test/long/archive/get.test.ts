@@ -53,7 +53,11 @@ requires('minio').describe('long: archive get', () => {
     expect(await one.ok('archive get latest vm --into vm2')).to.include('Brought 1 volume')
     await one.withStore(async ({ volumes }) => {
       const volume = await volumes.open('vm2')
-      expect(large.equals(await volume.read(0, large.length).finally(() => volume.close()))).to.equal(true)
+      try {
+        expect(large.equals(await volume.read(0, large.length))).to.equal(true)
+      } finally {
+        await volume.close()
+      }
     })
     expect((await one.cli('archive get latest photos --into photos')).stderr).to.include('bucket photos exists')
   })

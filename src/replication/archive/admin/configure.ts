@@ -127,8 +127,8 @@ export async function addArchive(operator: Operator, given: NewArchive): Promise
   if (!/^[a-z\d][\w.-]{0,62}$/i.test(name))
     invalid(`the name ${quote(name)} is not valid: use 1 to 63 letters, digits and "._-"`)
   if (!given?.place?.bucket) invalid('the archive has no place: give the origin and the bucket of a store')
-  const { origin, bucket, prefix = '' } = given.place
-  const archive = { ...given, place: { ...given.place, ...parseS3Url(`${origin}/${bucket}/${prefix}`) } }
+  const { origin, bucket, prefix } = given.place
+  const archive = { ...given, place: { ...given.place, ...parseS3Url(`${origin}/${bucket}/${prefix ?? ''}`) } }
   const [settings, readOnly] = [checkedSettings(archive), archive.readOnly === true]
   if (readOnly && Object.keys(settings).length > 0) invalid('a read-only archive has no settings: leave them out')
   const job = newArchiveJob(name, archive, { ...settings, readOnly })

@@ -10,7 +10,6 @@ import { startMinio } from '../../support/peers/peers.ts'
 import { cliPath, spawnProgram, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { needsFaketime, setClock } from '../../support/server/clocks.ts'
-import { untilFinding } from '../../support/server/disks.ts'
 import { contentOf, expectStored, testMachines } from '../../support/server/machines.ts'
 import { loseMeta, succeeds, untilMembers, untilStored } from '../../support/server/restore.ts'
 import { type Receiver, startReceiver } from '../../support/webhook-receiver.ts'
@@ -134,7 +133,7 @@ requires('minio').describe('long: the originals and machines of a restore from t
       await old.stop()
       await succeeds(site.restore(target, '--single', '--from', `${site.url}/past`).ended)
       await target.startAsUnit()
-      await untilFinding(target, 'CLOCK_UNCONFIRMED')
+      await until('the time is held', async () => (await target.cli('status')).stdout.includes('CLOCK_UNCONFIRMED'))
       await expectStored(target, 'photos', ['due-0'])
       await target.ok('clock confirm --yes')
       await target.ok('deletes resume --yes')

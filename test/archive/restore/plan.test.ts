@@ -48,6 +48,10 @@ describe('the lines about the chosen point', () => {
     expect(text).to.include('lacks data of 3 objects. The last complete one is point a ')
   })
 
+  it('name a point with a lower sequence that was stored later', () => {
+    expect(textOf({ ...pointOf('a', 9), storedMs: 1 }, pointOf('b', 9))).to.include('another one later: point a ')
+  })
+
   it('name the last point before most objects were deleted', () => {
     expect(textOf(pointOf('a', 90), pointOf('b', 99), pointOf('c', 9))).to.include('gone since point b ')
     expect(textOf(pointOf('a', 99), pointOf('b', 90))).not.to.include('gone')

@@ -33,6 +33,8 @@ export function choiceLines({ points, unreadable }: PointList, point: ListedPoin
   if (isNamed) return lines
   const skipped = unreadable.filter(({ storedMs }) => storedMs >= point.storedMs).length
   if (skipped > 0) lines.push(`skipped ${plural(skipped, 'newer point')} that cannot be read`)
+  const later = earlier.findLast(({ storedMs }) => storedMs > point.storedMs)
+  if (later !== undefined) lines.push(`the store received another one later: ${showPoint(later)}`)
   const larger = earlier.findLast(({ image }) => image.objects > 2 * point.image.objects)
   if (larger !== undefined) lines.push(`most objects are gone since ${showPoint(larger)}`)
   lines.push(

@@ -131,7 +131,8 @@ requires('minio').describe('long: the rehearsal of an archive', () => {
     const before = (await status()).proven!.point
     expect((await machine('a').cli('archive rehearse --wait')).stderr).to.include('1 file in the store is damaged')
     await until('a new point has passed', async () => (await status()).proven!.point !== before)
-    expect((await machine('a').cli('status')).stdout).not.to.match(/REHEARSAL_|ARCHIVE_/)
+    const { stdout } = await machine('a').cli('status')
+    expect(stdout).to.include('ARCHIVE_DAMAGED').and.not.include('REHEARSAL_')
   })
 
   it('rule 10: connects only to itself and the store, writes no key, and its death is a health code', async () => {

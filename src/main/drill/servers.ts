@@ -106,7 +106,7 @@ export class DrillServers implements FaultInjector, DiskBackups {
   }
 
   restoreFrom(url: string, key: Credentials, masterKeyFile: string): Promise<unknown> {
-    const flags = ['--from', url, '--master-key-file', masterKeyFile, ...this.#place(restoredName)]
+    const flags = [`--from=${url}`, '--master-key-file', masterKeyFile, ...this.#place(restoredName)]
     return this.restore(restoredName, flags, {
       AWS_ACCESS_KEY_ID: key.accessKeyId,
       AWS_SECRET_ACCESS_KEY: key.secretAccessKey,

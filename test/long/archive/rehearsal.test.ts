@@ -157,10 +157,10 @@ requires('minio').describe('long: the rehearsal of an archive', () => {
 
   it('removes its process and its files when the server is killed', async () => {
     const found = await suspended()
-    process.kill(machine('a').file.pid, 'SIGKILL')
+    machine('a').running.child.kill('SIGKILL')
     process.kill(found, 'SIGCONT')
     await until('the process has ended', async () => (await pid()) === 0)
-    expect(folders()).to.eql([])
+    await until('its files are gone', () => folders().length === 0)
   })
 
   it('removes the files of a power failure at the next start', async () => {

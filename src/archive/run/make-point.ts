@@ -13,7 +13,7 @@ import { affectedObjects } from '../image/affected.ts'
 import type { Image } from '../image/take.ts'
 import { markedFiles } from '../prune/marks.ts'
 import { wrongKey } from '../store/keys.ts'
-import type { ArchiveEnv, ArchiveWriter, Point } from '../types.ts'
+import type { ArchiveEnv, ArchiveWriter, Point, PointList } from '../types.ts'
 import { withClaimedImage } from './claim.ts'
 import { Locks } from './locks.ts'
 import { sendPacks, Shortfall } from './packs.ts'
@@ -22,7 +22,7 @@ import type { RunOptions, RunProgress, Tables } from './types.ts'
 
 const draftEveryMs = 5 * 60_000
 /** Bounds the locations that wait in memory for a draft. */
-const draftChunks = 131_072
+const unsavedBytesMax = 8 * 2 ** 20
 /** Outlasts the restart of a machine. */
 const patienceMs = 10 * 60_000
 const pauseMs = { first: 1000, max: 60_000 }
@@ -38,6 +38,7 @@ class Run {
   readonly #locks: Locks
   readonly #pacer: Pacer
   readonly #startMs: number
+  readonly #sequenceMin: number
   /** The newest point or draft in the store. */
   #saved: Point | undefined
   #savedMs: number
@@ -46,10 +47,12 @@ class Run {
   #leastLackingBytes = Infinity
   #stalledImages = 0
 
-  constructor(env: ArchiveEnv, options: RunOptions, points: readonly Point[], avoided: Set<string>) {
+  constructor(env: ArchiveEnv, options: RunOptions, { points, unreadable }: PointList, avoided: Set<string>) {
     this.#env = env
     this.#options = options
     this.#earlier = points.toReversed()
+    // The sequence of an unreadable point is unknown, but it is below the time at which that point was stored.
+    this.#sequenceMin = unreadable.reduce((most, { storedMs }) => Math.max(most, Math.ceil(storedMs)), 0)
     this.#avoided = avoided
     this.#saved = points.at(-1)
     this.#tables = this.#saved ?? { records: [], locations: [], packs: [] }
@@ -106,19 +109,20 @@ class Run {
   async #sendLacking(image: Image, writer: ArchiveWriter): Promise<Shortfall> {
     const shortfall = new Shortfall()
     const lacking = lackingChunks(this.#options.archive, image, this.#tables)
-    let [unsaved, chunks]: [SentPack[], number] = [[], 0]
+    let [unsaved, unsavedBytes]: [SentPack[], number] = [[], 0]
     const record = async (): Promise<void> => {
       this.#tables = await withPacks(writer, this.#tables, unsaved)
       unsaved = []
-      chunks = 0
+      unsavedBytes = 0
     }
     const save = (): Promise<void> => record().then(() => this.#saveDraft(image))
     try {
       for await (const sent of sendPacks(this.#options, { writer, earlier: this.#earlier, shortfall }, lacking)) {
         unsaved.push(sent)
-        chunks += sent.chunks.length
+        unsavedBytes += sent.chunks.length
         this.#report({ doneBytes: this.#progress.doneBytes + sent.pack.bytes })
-        if (chunks >= draftChunks || this.#env.clock.monotonicMs() - this.#savedMs >= draftEveryMs) await save()
+        if (unsavedBytes >= unsavedBytesMax || this.#env.clock.monotonicMs() - this.#savedMs >= draftEveryMs)
+          await save()
       }
     } catch (error) {
       // A store that is too full for a pack often has room for a draft.
@@ -184,7 +188,7 @@ class Run {
     return {
       ...this.#tables,
       id: toHex(this.#env.entropy.bytes(6)),
-      sequence: (this.#saved?.sequence ?? 0) + 1,
+      sequence: Math.max(this.#saved?.sequence ?? 0, this.#sequenceMin) + 1,
       state: 'draft',
       image: head,
       missingChunks: 0,
@@ -234,7 +238,7 @@ export async function makePoint(env: ArchiveEnv, options: RunOptions): Promise<P
   const halfDead =
     previous === undefined || previous.state === 'draft' ? [] : await halfDeadPacks(options, previous.packs)
   for (const name of [...options.damaged, ...missing, ...halfDead]) avoided.add(name)
-  const run = new Run(env, options, points, avoided)
+  const run = new Run(env, options, { points, unreadable }, avoided)
   for (;;) {
     const point = await run.tryImage()
     if (point !== undefined) return point

@@ -1,6 +1,7 @@
 /** Reads chunks and sends them in packs. What the cluster cannot supply is copied from an earlier point. */
 
-import type { PageChunk } from '../../core/meta/schema/records.ts'
+import { encode } from '../../base/schema.ts'
+import { type PageChunk, pageRecord } from '../../core/meta/schema/records.ts'
 import type { StoreError } from '../../model/errors.ts'
 import { isUntrusted } from '../../sdk/transport/capabilities.ts'
 import { allocateUninitialized } from '../../wire/byte-pool.ts'
@@ -13,7 +14,7 @@ import type { RunOptions } from './types.ts'
 const packBytesMax = 16 * 2 ** 20
 /** A pack is sent at the speed of the link. With a low rate it is smaller, so that it fills the link only briefly. */
 const packSecondsMax = 10
-const packChunksMax = 16_384
+const packChunksMax = 4096
 const packsAtOnce = 3
 const namedChunksMax = 250_000
 
@@ -93,7 +94,10 @@ async function sendPack(
   for (const [id, error] of failures) shortfall.add(id, error)
   if (failures.size === chunks.length) return undefined
   const isRead = ({ id }: PageChunk): boolean => !failures.has(id)
-  return { pack: await writer.pack(wanted.filter(isRead).map(({ into }) => into)), chunks: chunks.filter(isRead) }
+  return {
+    pack: await writer.pack(wanted.filter(isRead).map(({ into }) => into)),
+    chunks: encode(pageRecord, chunks.filter(isRead)),
+  }
 }
 
 /** Yields the packs in the order of their chunks. */

@@ -1,9 +1,10 @@
 /** Derives a run's tables from those of the previous point, and finds the chunks that they lack. */
 
 import { compareBytes, concatBytes, equalBytes, getU64, putU32 } from '../../base/bytes.ts'
+import { decode } from '../../base/schema.ts'
 import { folders } from '../../core/archive/names.ts'
 import { decodeLocation, decodePack, encodeLocation, encodePack, type PackUse } from '../../core/archive/records.ts'
-import type { PageChunk } from '../../core/meta/schema/records.ts'
+import { type PageChunk, pageRecord } from '../../core/meta/schema/records.ts'
 import { encryptedLength } from '../../core/object/encrypted-size.ts'
 import type { KvEntry } from '../../ports/kv.ts'
 import { batchRecords, Spool, SpoolFiles } from '../image/spool.ts'
@@ -22,8 +23,8 @@ const rewriteMax = { packs: 4096, bytes: 4 * 2 ** 30, seconds: 600 }
 
 export interface SentPack {
   readonly pack: FileRef
-  /** In the pack's order. */
-  readonly chunks: readonly PageChunk[]
+  /** A `pageRecord` in the pack's order. As objects, the chunks that wait for a draft would take ten times the memory. */
+  readonly chunks: Uint8Array
 }
 
 export async function* inBatches<Item>(items: readonly Item[]): Batches<Item> {
@@ -202,7 +203,7 @@ export function lackingChunks(archive: Archive, image: Image, tables: Tables): B
 async function* locationsIn(sent: readonly SentPack[]): Batches<KvEntry> {
   for (const { pack, chunks } of sent) {
     let end = 0
-    for await (const batch of inBatches(chunks)) {
+    for await (const batch of inBatches(decode(pageRecord, chunks))) {
       yield batch.map(({ id, length, root }) =>
         encodeLocation({ id, length, root, pack, offset: (end += length) - length }),
       )

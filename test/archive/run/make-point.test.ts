@@ -142,6 +142,20 @@ describe('making a point', () => {
   )
 
   it(
+    'is ordered after the points whose key it lacks',
+    onArchiver({}, async (cluster, archiver) => {
+      const newer = cluster.content(32)
+      const archive = archiver.open([masterKey, newer])
+      await archiver.run()
+      await archiver.switchKey(masterKey, newer)
+      for (let run = 0; run < 2; run++) await archiver.run({ archive })
+      await archiver.switchKey(newer, masterKey)
+      const { id } = await archiver.run()
+      assert.equal((await archive.points()).points.at(-1)?.id, id)
+    }),
+  )
+
+  it(
     'writes neither point nor draft without the lease',
     onArchiver({}, async (cluster, archiver) => {
       await cluster.put('a', 1)

@@ -23,7 +23,14 @@ const foreignFlags: Readonly<Record<string, string>> = {
 }
 
 /** The flags in these belong to the simulator, V8, fallocate or the benchmarks. Key derivations have labels such as "holdfast job secrets". */
-const notAboutTheCli = ['src/sim/', 'src/drivers/system/', 'src/drivers/fs/', 'docs/PERFORMANCE.md', 'docs/formats/']
+const notAboutTheCli = [
+  'src/sim/',
+  'src/drivers/system/',
+  'src/drivers/fs/',
+  'src/core/archive/names.ts',
+  'docs/PERFORMANCE.md',
+  'docs/formats/',
+]
 
 /** Source that only one command runs. A flag that its messages name alone must be a flag of that command. */
 const commandOfFolder: Readonly<Record<string, string>> = {

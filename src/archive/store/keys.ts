@@ -1,5 +1,6 @@
 /** The master keys that an open archive knows, and the order in which they were used. */
 
+import { keyLabelOf } from '../../core/archive/names.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
@@ -25,7 +26,7 @@ export class ArchiveKeys {
   }
 
   fileKey({ name, keyCheck }: Omit<FileRef, 'bytes'>): Uint8Array {
-    return this.#crypto.deriveKey(this.#get(keyCheck), `holdfast archive file ${name}`)
+    return this.#crypto.deriveKey(this.#get(keyCheck), keyLabelOf(name))
   }
 
   noteUse(check: string, earlierKeys: readonly Uint8Array[]): void {

@@ -25,3 +25,8 @@ export function pointName(id: string): string {
 export function pointIdOf(name: string): string | undefined {
   return /^points\/([\w-]{1,64})\.point(\.copy)?$/.exec(name)?.[1]
 }
+
+/** The HKDF info of a file's key, which binds the file to its name. */
+export function keyLabelOf(name: string): string {
+  return `holdfast archive file ${name}`
+}

@@ -65,28 +65,34 @@ function missingLines({ objects: { count, names } }: MissingData): string[] {
 
 function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: Outcome): string[] {
   const steps = [
-    ['Check it:', 'status'],
-    ['Create a token for further machines, which need empty disks:', 'token create'],
-    !refillsNow && ['When they have joined, copy the data from the archive:', `archive resume --name ${sourceName}`],
+    ['Check it:', `${typedCommand()} status`],
+    ['Create a token for further machines, which need empty disks:', `${typedCommand()} token create`],
+    !refillsNow && [
+      'When they have joined, copy the data from the archive:',
+      `${typedCommand()} archive resume --name ${sourceName}`,
+    ],
     !isKeyExported && [
       "The master key is the point's, which is older than yours. When the data is back, replace it:",
-      'master-key rotate NEW-FILE',
+      `${typedCommand()} master-key rotate NEW-FILE`,
     ],
-    outcome.suspendedAlerts > 0 && ['Alerts are suspended. Unless this is a trial:', 'alert resume'],
+    outcome.suspendedAlerts > 0 && ['Alerts are suspended. Unless this is a trial:', `${typedCommand()} alert resume`],
     [
       'Locks and expiry count from the time of the point. If the clock of this machine is right:',
-      'clock confirm --yes',
+      `${typedCommand()} clock confirm --yes`,
     ],
     [
       'Deletes are held, so nothing expires, is freed or is erasure-coded. When you have checked the data:',
-      'deletes resume --yes',
+      `${typedCommand()} deletes resume --yes`,
     ],
-    ['This cluster has no archive of its own. Add one, with another bucket or prefix:', 'archive add --to URL/BUCKET'],
+    [
+      'This cluster has no archive of its own. Add one, with another bucket or prefix:',
+      `${typedCommand()} archive add --to URL/BUCKET`,
+    ],
   ].filter((step) => step !== false)
   return [
     'Start this machine, or its systemd unit:',
     `  ${startCommand(dir)}`,
-    ...steps.flatMap(([text = '', command]) => [text, `  ${typedCommand()} ${command} --dir ${shellWord(dir)}`]),
+    ...steps.flatMap(([text = '', command]) => [text, `  ${command} --dir ${shellWord(dir)}`]),
   ]
 }
 

@@ -23,7 +23,7 @@ const rewriteMax = { packs: 4096, bytes: 4 * 2 ** 30, seconds: 600 }
 
 export interface SentPack {
   readonly pack: FileRef
-  /** A `pageRecord` in the pack's order. As objects, the chunks that wait for a draft would take ten times the memory. */
+  /** A `pageRecord` in the pack's order. As objects, the chunks that wait for a draft would take far more memory. */
   readonly chunks: Uint8Array
 }
 

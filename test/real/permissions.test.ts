@@ -146,6 +146,14 @@ describe('real processes: permissions', () => {
       expect(
         await verdicts(own.store.chunks.get(id), named.store.chunks.get(id), own.store.admin.jobs.create(rule)),
       ).to.deep.equal(['denied', 'denied', 'denied'])
+      const wanted = [{ id: Number.parseInt(id, 16), root: new Uint8Array(8), into: new Uint8Array(1) }]
+      expect(
+        await verdicts(
+          own.store.chunks.readMany(wanted),
+          named.store.chunks.readMany(wanted),
+          site.admin.chunks.readMany(wanted),
+        ),
+      ).to.deep.equal(['denied', 'denied', 'allowed'])
       expect(await named.store.chunks.stat(id)).to.include({ id, references: 1 })
       await own.store.chunks.get(await own.store.chunks.put(bytes))
     })

@@ -1,3 +1,5 @@
+/** The options and the progress of the run that makes a point. */
+
 import type { Scratch } from '../../ports/archive/scratch.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Archive, Point } from '../types.ts'

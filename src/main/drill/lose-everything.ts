@@ -56,6 +56,10 @@ export async function drillOnArchive(
     }
     return await runArchiveDrill(world, request, watch, signal)
   } finally {
-    await cleanups.run().finally(() => servers.close())
+    try {
+      await cleanups.run()
+    } finally {
+      await servers.close()
+    }
   }
 }

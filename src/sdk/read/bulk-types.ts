@@ -1,3 +1,5 @@
+/** The types for reading many chunks by id. */
+
 import type { StoreError } from '../../model/errors.ts'
 import type { CallLimits } from '../api/call-limits.ts'
 

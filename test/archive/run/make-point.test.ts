@@ -1,3 +1,5 @@
+/** What a run sends to the store, and what its point names. */
+
 import assert from 'node:assert/strict'
 import { writeMark } from '../../../src/archive/prune/marks.ts'
 import type { RunProgress } from '../../../src/archive/run/types.ts'

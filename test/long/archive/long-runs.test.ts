@@ -1,3 +1,5 @@
+/** Runs that take long enough for the cluster to change under them. */
+
 import assert from 'node:assert/strict'
 import type { RunProgress } from '../../../src/archive/run/types.ts'
 import type { Env } from '../../../src/ports/env.ts'

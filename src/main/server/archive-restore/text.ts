@@ -64,35 +64,39 @@ function missingLines({ objects: { count, names } }: MissingData): string[] {
 }
 
 function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: Outcome): string[] {
+  const own = shellWord(dir)
   const steps = [
-    ['Check it:', `${typedCommand()} status`],
-    ['Create a token for further machines, which need empty disks:', `${typedCommand()} token create`],
+    ['Check it:', `${typedCommand()} status --dir ${own}`],
+    ['Create a token for further machines, which need empty disks:', `${typedCommand()} token create --dir ${own}`],
     !refillsNow && [
       'When they have joined, copy the data from the archive:',
-      `${typedCommand()} archive resume --name ${sourceName}`,
+      `${typedCommand()} archive resume --name ${sourceName} --dir ${own}`,
     ],
     !isKeyExported && [
       "The master key is the point's, which is older than yours. When the data is back, replace it:",
-      `${typedCommand()} master-key rotate NEW-FILE`,
+      `${typedCommand()} master-key rotate NEW-FILE --dir ${own}`,
     ],
-    outcome.suspendedAlerts > 0 && ['Alerts are suspended. Unless this is a trial:', `${typedCommand()} alert resume`],
+    outcome.suspendedAlerts > 0 && [
+      'Alerts are suspended. Unless this is a trial:',
+      `${typedCommand()} alert resume --dir ${own}`,
+    ],
     [
       'Locks and expiry count from the time of the point. If the clock of this machine is right:',
-      `${typedCommand()} clock confirm --yes`,
+      `${typedCommand()} clock confirm --yes --dir ${own}`,
     ],
     [
       'Deletes are held, so nothing expires, is freed or is erasure-coded. When you have checked the data:',
-      `${typedCommand()} deletes resume --yes`,
+      `${typedCommand()} deletes resume --yes --dir ${own}`,
     ],
     [
       'This cluster has no archive of its own. Add one, with another bucket or prefix:',
-      `${typedCommand()} archive add --to URL/BUCKET`,
+      `${typedCommand()} archive add --to URL/BUCKET --dir ${own}`,
     ],
   ].filter((step) => step !== false)
   return [
     'Start this machine, or its systemd unit:',
     `  ${startCommand(dir)}`,
-    ...steps.flatMap(([text = '', command]) => [text, `  ${command} --dir ${shellWord(dir)}`]),
+    ...steps.flatMap(([text = '', command]) => [text, `  ${command}`]),
   ]
 }
 

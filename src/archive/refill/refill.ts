@@ -49,7 +49,7 @@ interface LostOptions extends RefillOptions {
 }
 
 const batchBytes = 8 * 1024 * 1024
-const batchesAtOnce = 4
+const batchesAtOnce = 8
 const namedMax = 1000
 const retryFirstMs = 60_000
 const retryMaxMs = 3_600_000

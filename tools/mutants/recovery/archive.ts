@@ -9,7 +9,7 @@ const prune = 'archive/prune/prune.js'
 const retention = 'core/archive/retention.js'
 
 export const archive: readonly Mutant[] = [
-  mutant('archive rule 2: a file opens under any name', 'archive/store/keys.js', tests('store/points'), [
+  mutant('archive rule 2: a file opens under any name', 'core/archive/names.js', tests('store/points'), [
     '`holdfast archive file ${name}`',
     '`holdfast archive file`',
   ]),

@@ -32,11 +32,15 @@ requires('grpcurl').describe('grpcurl', () => {
       expect((await ok(id, ['list'])).split('\n')).to.include.members([service, 'grpc.health.v1.Health'])
       expect(await ok(id, ['describe'])).to.include(`${service} is a service`)
       expect(await ok(id, ['describe', 'holdfast.v1.RepairStatus'])).to.include('map<string, uint64> queue')
-      expect(JSON.parse(await ok(id, ['grpc.health.v1.Health/Check'], { service }))).to.deep.equal({
-        status: 'SERVING',
+      // A node rightly answers NOT_SERVING during an election, which a busy host can cause.
+      await until(`${id} serves`, async () => {
+        expect(JSON.parse(await ok(id, ['grpc.health.v1.Health/Check'], { service }))).to.deep.equal({
+          status: 'SERVING',
+        })
+        const listed = JSON.parse(await ok(id, ['grpc.health.v1.Health/List'])) as { statuses: object }
+        expect(listed.statuses).to.deep.include({ [service]: { status: 'SERVING' } })
+        return true
       })
-      const listed = JSON.parse(await ok(id, ['grpc.health.v1.Health/List'])) as { statuses: object }
-      expect(listed.statuses).to.deep.include({ [service]: { status: 'SERVING' } })
     })
   }
 

@@ -25,7 +25,7 @@ export const erasureRead: readonly Mutant[] = [
     'false',
   ]),
   mutant('erasure rule 10: a read is told that a member with a stripe is unrecoverable', reads, outages, [
-    ' && !canRebuild((member) => mayReturn(member.replicas, disks))',
-    '',
+    '!canRebuild((member) => mayReturn(member.replicas, disks))',
+    'true',
   ]),
 ]

@@ -6,18 +6,16 @@
  * Each measurement has a new store, alone on the machine. bench/README.md describes the method.
  */
 
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { StoreError } from '../src/model/errors.ts'
-import { quote } from '../src/model/names.ts'
 import { idleAfterSeconds, measureIdle, measureLs, measureStart, measureTreePut } from './footprint/parts.ts'
 import { type Footprint, showFootprints } from './footprint/report.ts'
 import { holdfastSubject, peerSubject, type Subject } from './footprint/subjects.ts'
 import { circumstances, say, writeResults } from './lib/figures.ts'
 import { alone, binPath, runInScratch } from './lib/processes.ts'
-import { countOf, countsOf, wordsOf } from './lib/words.ts'
+import { checkoutOf, countOf, countsOf, wordsOf } from './lib/words.ts'
 import { isInstalled, s3Peers } from './peers/s3-peers.ts'
 
 const partNames = ['start', 'idle', 'ls', 'put-r'] as const
@@ -38,13 +36,7 @@ const chosen = wordsOf('--stores', values.stores, storeNames)
 const rounds = countOf('--rounds', values.rounds)
 const seconds = countOf('--seconds', values.seconds)
 const fileCounts = countsOf('--files', values.files)
-const { before } = values
-if (before !== undefined && !existsSync(resolve(before, 'dist/src/main/cli.js'))) {
-  throw new StoreError(
-    'USAGE',
-    `--before ${quote(before)} is not a built checkout: run "npm ci && npm run build" there`,
-  )
-}
+const before = values.before === undefined ? undefined : checkoutOf('--before', values.before)
 
 // `npm run bench` sets this for the benchmarks' own load. A user's shell does not.
 delete process.env['UV_THREADPOOL_SIZE']

@@ -116,11 +116,12 @@ export async function outputOf(child: ChildProcess): Promise<string> {
 }
 
 /** CPU seconds, user and system, that the process has used; 0 when it is gone. */
-export function cpuSeconds(pid: number, of: 'process' | 'main thread' = 'process'): number {
-  const path = of === 'process' ? `/proc/${pid}/stat` : `/proc/${pid}/task/${pid}/stat`
+export function cpuSeconds(pid: number, of: 'process' | 'main thread' | 'ended children' = 'process'): number {
+  const path = of === 'main thread' ? `/proc/${pid}/task/${pid}/stat` : `/proc/${pid}/stat`
+  const user = of === 'ended children' ? 13 : 11
   try {
     const fields = readFileSync(path, 'utf8').split(') ')[1]?.split(' ') ?? []
-    return (Number(fields[11]) + Number(fields[12])) / 100
+    return (Number(fields[user]) + Number(fields[user + 1])) / 100
   } catch {
     return 0
   }

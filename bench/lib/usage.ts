@@ -1,8 +1,9 @@
 /** What processes and directories take from the machine (Linux). */
 
-import { lstatSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { cpuOf, nowMs, pause } from './figures.ts'
+import { cpuSeconds } from './processes.ts'
 
 /** Stores preallocate files in the background, so a size counts once it has stayed the same for this long. */
 const steadyMs = 3000
@@ -35,6 +36,11 @@ export function familyOf(pid: number): number[] {
   return [pid, ...childrenOf(pid).flatMap(familyOf)]
 }
 
+/** CPU seconds of whole families. The sum does not fall when a child ends, because its parent inherits its time. */
+export function familyCpuOf(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + cpuSeconds(pid) + cpuSeconds(pid, 'ended children'), 0)
+}
+
 /** The voluntary context switches of the processes' running threads. */
 export function wakeUpsOf(pids: readonly number[]): number {
   const ofThread = (path: string): number => {
@@ -45,12 +51,13 @@ export function wakeUpsOf(pids: readonly number[]): number {
     }
   }
   return pids
+    .filter((pid) => existsSync(`/proc/${pid}`))
     .flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((thread) => ofThread(`/proc/${pid}/task/${thread}/status`)))
     .reduce((sum, count) => sum + count, 0)
 }
 
 /** Throws if a process has ended, because the sum would be too low. */
-function mebibytesOf(pids: readonly number[], field: 'Rss' | 'Pss'): number {
+export function mebibytesOf(pids: readonly number[], field: 'Rss' | 'Pss'): number {
   const pattern = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm')
   return pids.reduce(
     (sum, pid) => sum + Number(pattern.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))?.[1]) / 1024,

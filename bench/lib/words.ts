@@ -1,5 +1,7 @@
 /** Parses benchmark options that take words or counts. Rejects typos up front, rather than after a long run. */
 
+import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { StoreError } from '../../src/model/errors.ts'
 import { quote } from '../../src/model/names.ts'
 
@@ -24,4 +26,10 @@ export function countOf(option: string, text: string): number {
 /** Counts with commas between them. Throws USAGE. */
 export function countsOf(option: string, text: string): number[] {
   return text.split(',').map((one) => countOf(option, one))
+}
+
+/** The absolute path of a built checkout. */
+export function checkoutOf(option: string, path: string): string {
+  if (existsSync(resolve(path, 'dist/src/main/cli.js'))) return resolve(path)
+  throw new StoreError('USAGE', `${option} ${quote(path)} is not a built checkout: run "npm ci && npm run build" there`)
 }

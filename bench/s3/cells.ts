@@ -78,12 +78,15 @@ export function smallRequests(client: Client, prefix: string, inFlight: number, 
 export class CellRunner {
   readonly #store: S3Store
   readonly #client: Client
+  readonly #readSetSize: (bytes: number) => number
   /** The objects that gets read, by their size. */
   readonly #readSets = new Map<number, StoredObject[]>()
   /** Each round continues with the next key, so that puts never overwrite and gets cover their whole set. */
   #next = 0
 
-  constructor(store: S3Store) {
+  /** `readSetSize` gives the number of objects that the gets of one size cycle through. */
+  constructor(store: S3Store, readSetSize: (bytes: number) => number = readSetOf) {
+    this.#readSetSize = readSetSize
     this.#store = store
     this.#client = new Client(store)
   }
@@ -94,7 +97,7 @@ export class CellRunner {
     if (kind === 'list') await this.#client.fill(name, listedKeys, bytes, 64)
     if (kind !== 'get' || this.#readSets.has(bytes)) return
     const inFlight = isLarge(cell) ? 8 : 64
-    const objects = await this.#client.fill(name, readSetOf(bytes), bytes, inFlight)
+    const objects = await this.#client.fill(name, this.#readSetSize(bytes), bytes, inFlight)
     await this.#client.verify(isLarge(cell) ? [...objects, ...objects] : objects, inFlight)
     this.#readSets.set(bytes, objects)
   }

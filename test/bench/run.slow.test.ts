@@ -37,6 +37,7 @@ describe('npm run bench', () => {
     'failures --part leeder': '--part "leeder" is unknown: use leader, recovery',
     'footprint --part idel': '--part "idel" is unknown: use start, idle, ls, put-r',
     'footprint --before /nowhere': '--before "/nowhere" is not a built checkout',
+    'like-for-like --layout two': '--layout "two" is unknown: use one, three',
     'large-file --part fiel': '--part "fiel" is unknown: use file, stream',
     'large-file --write al': '--write "al" is unknown: use ',
     'disk --part reads': '--part "reads" is unknown: use large, medium',

@@ -77,6 +77,12 @@ export class ClusterWatch {
     this.#parts = parts
   }
 
+  /** Answers a health check from outside, which also keeps the probes frequent. */
+  check(): string | undefined {
+    this.#monitor?.checked()
+    return this.notReady()
+  }
+
   /** Why the gateway should get no traffic; undefined if it is ready. */
   notReady(): string | undefined {
     if (this.#stopped.signal.aborted) return 'the gateway is stopping'

@@ -37,7 +37,7 @@ async function bind(settings: GatewaySettings, certificate: WatchedCertificate |
   const { workers } = settings
   let serving: Serving | undefined
   const admin = await listenAdminPort(settings, certificate, {
-    notReady: () => (serving === undefined ? 'the gateway is starting' : serving.notReady()),
+    notReady: () => (serving === undefined ? 'the gateway is starting' : serving.check()),
     isPublicReason,
     metrics: () => serving?.metrics() ?? '',
   })

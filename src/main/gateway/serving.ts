@@ -45,6 +45,8 @@ export interface Serving {
   /** Resolves when the cluster can serve. Rejects if it cannot, or not within `waitMs`. */
   ready(waitMs: number | undefined): Promise<void>
   notReady(): string | undefined
+  /** The same for a health check from outside, which keeps the gateway's probes frequent. */
+  check(): string | undefined
   metrics(): string | Promise<string>
   /** Makes /readyz fail and ends each connection after its next answer. Requests are still served. */
   retire(): void
@@ -119,15 +121,17 @@ async function listen(
     onReadiness: overrides.onReadiness,
   })
   const notReady = (): string | undefined => watch.notReady()
+  const check = (): string | undefined => watch.check()
   const metrics = (): string => env.metrics.render()
-  const ready = (): boolean => notReady() === undefined
+  const ready = (): boolean => check() === undefined
   const answer = withoutMinioAdmin((request) => s3.answer(request), parts)
   const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
-    notReady,
+    notReady: check,
     metrics: settings.showsMetrics ? (overrides.allMetrics ?? metrics) : undefined,
     hasBucket: async (name) =>
-      ready() && store.buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(Boolean, () => false),
+      notReady() === undefined &&
+      store.buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(Boolean, () => false),
   })
   const server = await listenRawWeb(settings.host, settings.port, handler, {
     purpose: 'S3',
@@ -153,7 +157,7 @@ async function listen(
     watch.stop().catch(() => undefined)
     server.endKeepAlive()
   }
-  return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, metrics, retire }
+  return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, check, metrics, retire }
 }
 
 /** `fields` go into every log line. Throws PORT_IN_USE or USAGE. */

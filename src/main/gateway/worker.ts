@@ -15,6 +15,7 @@ const limits = new RequestLimits(clock, (admitted) => send({ kind: 'admitted', a
 let serving: Serving | undefined
 let scrape: Promise<string> | undefined
 let endScrape: ((text: string) => void) | undefined
+let sentState: { readonly notReady: string | undefined } | undefined
 let parentHeardMs = performance.now()
 
 function isSupervised(): boolean {
@@ -27,7 +28,10 @@ function send(message: WorkerMessage): void {
 }
 
 function sendState(): void {
-  if (serving !== undefined) send({ kind: 'state', notReady: serving.notReady() })
+  const notReady = serving?.notReady()
+  if (serving === undefined || (sentState !== undefined && sentState.notReady === notReady)) return
+  sentState = { notReady }
+  send({ kind: 'state', notReady })
 }
 
 /** Concurrent scrapes share one request to the parent. */
@@ -59,6 +63,7 @@ async function obey(request: WorkerRequest): Promise<unknown> {
     case 'admitted':
       return limits.charge(request.admitted)
     case 'pulse':
+      if (request.wasChecked) serving?.check()
       return undefined
     case 'retire':
       return serving?.retire()

@@ -23,7 +23,8 @@ export type WorkerRequest =
   | { readonly kind: 'listen'; readonly settings: ServingSettings; readonly worker: number }
   | { readonly kind: 'ready'; readonly waitMs: number | undefined }
   | { readonly kind: 'scraped'; readonly text: string }
-  | { readonly kind: 'metrics' | 'pulse' | 'retire' | 'stop' }
+  | { readonly kind: 'pulse'; readonly wasChecked: boolean }
+  | { readonly kind: 'metrics' | 'retire' | 'stop' }
 
 export type WorkerMessage =
   | AdmittedNotice
@@ -127,8 +128,10 @@ export async function startWorkers(settings: ServingSettings, count: number, log
   }
   const workers = Array.from({ length: count }, () => new WorkerProcess(relay, metrics))
   let isStopping = false
+  let wasChecked = false
   const pulses = setInterval(() => {
-    for (const worker of workers) worker.ask({ kind: 'pulse' }, pulseMs).catch(() => undefined)
+    for (const worker of workers) worker.ask({ kind: 'pulse', wasChecked }, pulseMs).catch(() => undefined)
+    wasChecked = false
   }, pulseMs)
   const stop = async (): Promise<void> => {
     isStopping = true
@@ -154,15 +157,20 @@ export async function startWorkers(settings: ServingSettings, count: number, log
     await stop()
     throw error
   })
+  const notReady = (): string | undefined => {
+    if (isStopping) return 'the gateway is stopping'
+    return workers.some((worker) => worker.notReady === undefined) ? undefined : workers[0]?.notReady
+  }
   return {
     port: port as number,
     ready: async (waitMs) => {
       await Promise.all(workers.map((worker) => worker.ask({ kind: 'ready', waitMs })))
       workers.forEach((worker, at) => void keepRunning(worker, at).catch(() => undefined))
     },
-    notReady: () => {
-      if (isStopping) return 'the gateway is stopping'
-      return workers.some(({ notReady }) => notReady === undefined) ? undefined : workers[0]?.notReady
+    notReady,
+    check: () => {
+      wasChecked = true
+      return notReady()
     },
     metrics,
     retire: () => {

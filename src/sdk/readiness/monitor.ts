@@ -1,4 +1,9 @@
-/** Runs a gateway's rounds of probes for core/health/gateway-readiness.ts. They do not depend on its requests. */
+/**
+ * Runs a gateway's rounds of probes for core/health/gateway-readiness.ts. They do not depend on its requests.
+ *
+ * Only a load balancer needs a verdict within a second. Without one, the monitor rests: it probes the leader and the
+ * storage nodes every few seconds, until a probe fails or another gateway reports a fault.
+ */
 
 import {
   judgeReadiness,
@@ -24,6 +29,10 @@ import { MetaProbe, StorageProbe } from './probes.ts'
 
 /** A healthy gateway without others probes less often, which keeps a small cluster idle. */
 const aloneMs = 1500
+/** The interval of the rounds at rest. It is short enough to replace the lane's keepalives. */
+const restMs = 4800
+/** The monitor does not rest for this long after a health check. Kubernetes checks every 10 s. */
+const checkedForMs = 12_000
 
 export interface MonitorParts {
   readonly meta: readonly string[]
@@ -52,6 +61,11 @@ export class ReadinessMonitor {
   #storage: holdfast.v1.ProbedStorage | undefined
   #nodes = new Map<string, StorageProbe>()
   #timer: Timer | undefined
+  #checkedMs = Number.NEGATIVE_INFINITY
+  /** The successive rounds in which no gateway had a fault. */
+  #calmRounds = 0
+  /** True during the pause between two rounds at rest. */
+  #isResting = false
 
   constructor(env: Pick<Env, 'clock' | 'net' | 'tasks'>, parts: MonitorParts) {
     this.#env = env
@@ -61,7 +75,16 @@ export class ReadinessMonitor {
     this.#beginRound()
   }
 
+  /** Call it for each health check from outside. */
+  checked(): void {
+    this.#checkedMs = this.#env.clock.monotonicMs()
+    if (!this.#isResting) return
+    this.#timer?.cancel()
+    this.#beginRound()
+  }
+
   stop(): void {
+    this.#isResting = false
     this.#timer?.cancel()
     for (const probe of [...this.#metaProbes, ...this.#nodes.values()]) probe.close()
   }
@@ -70,10 +93,13 @@ export class ReadinessMonitor {
     return [...this.#seeds, ...this.#learned.values(), ...(this.#leader === undefined ? [] : [this.#leader.probe])]
   }
 
-  #beginRound(): void {
+  #beginRound(asked: readonly MetaProbe[] = this.#metaProbes): void {
     const { id, startedMs } = this.#parts.identity
-    const reach = steadyReach(this.#storage === undefined ? [] : this.#rounds)
-    for (const probe of this.#metaProbes) probe.ask({ id, startedMs, reach })
+    // What the gateway reached before a rest is outdated, and must take no other gateway out.
+    const isListening = this.#isResting
+    this.#isResting = false
+    const reach = steadyReach(this.#storage === undefined || isListening ? [] : this.#rounds)
+    for (const probe of asked) probe.ask({ id, startedMs, reach, isListening })
     const before = this.#nodes
     this.#nodes = new Map()
     for (const { node, addresses } of this.#storage?.nodes ?? []) {
@@ -84,33 +110,44 @@ export class ReadinessMonitor {
     for (const [node, probe] of before) if (!this.#nodes.has(node)) probe.close()
     // The decision counts rounds, so longer rounds extend all of its limits.
     const { clock } = this.#env
-    this.#timer = clock.after(Math.max(roundMs, 2 * observedDelayMs(clock)), () => this.#endRound())
+    this.#timer = clock.after(Math.max(roundMs, 2 * observedDelayMs(clock)), () => this.#endRound(asked))
   }
 
-  #endRound(): void {
-    const answers = this.#metaProbes.flatMap(({ answer }) => answer ?? [])
+  #endRound(asked: readonly MetaProbe[]): void {
+    const answers = asked.flatMap(({ answer }) => answer ?? [])
     const replies = answers.flatMap(({ reply }) => reply ?? [])
     const leader = replies.find(({ isLeader }) => isLeader)
     // An older node may be the leader. The gateway's heartbeat finds out.
     const own = { hasLeader: leader !== undefined || answers.some(({ isOlder }) => isOlder), ...this.#storageReach() }
+    const others = replies.flatMap((reply) => reply.others)
     this.#judge({
       own,
-      isInMinority: 2 * answers.length < this.#seeds.length,
+      isInMinority: asked.length >= this.#seeds.length && 2 * answers.length < this.#seeds.length,
       isStorageUp: this.#storage?.nodes.some(({ isUp }) => isUp) === true,
-      others: replies.flatMap(({ others }) => others),
+      others,
     })
     this.#storage = leader?.storage ?? this.#storage
     if (leader !== undefined) this.leaderSeenMs = this.#env.clock.monotonicMs()
     if (leader === undefined) this.#follow(answers.find((answer) => answer.leader !== undefined)?.leader ?? [])
     this.#chooseLearned(leader !== undefined)
     const isCalm = this.unready === undefined && own.missed === 0 && this.#rounds.length >= steadyRounds
-    if (isCalm && leader?.isAlone === true) {
+    const areOthersWell = others.every(({ hasLeader, missed }) => hasLeader && missed === 0)
+    this.#calmRounds = isCalm && leader !== undefined && areOthersWell ? this.#calmRounds + 1 : 0
+    if (this.#calmRounds >= steadyRounds && this.#env.clock.monotonicMs() - this.#checkedMs > checkedForMs) this.#rest()
+    else if (isCalm && leader?.isAlone === true) {
       this.#timer = this.#env.clock.after(aloneMs - roundMs, () => this.#beginRound())
     } else this.#beginRound()
   }
 
+  #rest(): void {
+    const leading = this.#metaProbes.filter(({ answer }) => answer?.reply?.isLeader === true)
+    for (const probe of this.#metaProbes) if (!leading.includes(probe)) probe.close()
+    this.#isResting = true
+    this.#timer = this.#env.clock.after(restMs - roundMs, () => this.#beginRound(leading))
+  }
+
   #judge(round: Round): void {
-    taskOf(this.#env, 'probe the cluster', { everyMs: aloneMs }).succeeded()
+    taskOf(this.#env, 'probe the cluster', { everyMs: restMs }).succeeded()
     if (this.#rounds.push(round) > roundsKept) this.#rounds.shift()
     const before = this.unready
     this.unready = judgeReadiness(this.#rounds, this.#parts.needed, before !== undefined)

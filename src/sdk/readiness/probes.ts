@@ -115,6 +115,7 @@ export class MetaProbe {
   }
 
   close(): void {
+    this.answer = undefined
     this.#stream.close()
   }
 }

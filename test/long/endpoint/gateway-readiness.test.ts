@@ -15,6 +15,7 @@ class Site extends SecureCluster {
   readonly gateways: SimProcess[] = []
   readonly monitors: ReadinessMonitor[] = []
   readonly changes: string[] = []
+  hasBalancer = true
 
   static async with(mode: SecurityMode, needs: readonly number[], storages = 3, seeds = 3): Promise<Site> {
     const site = new Site(mode, 3)
@@ -36,7 +37,24 @@ class Site extends SecureCluster {
     const host = this.clientHost({ tls: mode !== 'off', node: identityOf('gateway', identity.id) })
     const onChange = (unready = 'ready'): void => void this.changes.push(`${identity.id} ${unready}`)
     this.gateways.push(host)
-    this.monitors.push(new ReadinessMonitor(this.env(host), { meta, identity, needed, onChange }))
+    const env = this.env(host)
+    const monitor = new ReadinessMonitor(env, { meta, identity, needed, onChange })
+    this.monitors.push(monitor)
+    const check = (): void => {
+      if (this.hasBalancer) monitor.checked()
+      env.clock.after(400, check)
+    }
+    check()
+  }
+
+  /** The rounds of the first gateway in 10 s. */
+  async countRounds(): Promise<number> {
+    const seen = new Set([this.monitors[0]!.leaderSeenMs])
+    for (let step = 0; step < 100; step++) {
+      await this.pass(100)
+      seen.add(this.monitors[0]!.leaderSeenMs)
+    }
+    return seen.size - 1
   }
 
   get leader(): SimProcess {
@@ -112,6 +130,24 @@ for (const mode of ['off', 'required'] as const) {
       site.drop(site.gateways, site.storage(2))
       await site.pass(10_000)
       expect(site.changes).to.deep.equal([])
+    })
+
+    it('rests without a balancer, still finds a fault, and is fast again at the first check', async () => {
+      const site = await Site.with(mode, [2, 2, 2])
+      site.hasBalancer = false
+      await site.pass(13_000)
+      expect(await site.countRounds()).to.be.within(2, 3)
+      await site.expectOut(site.storage(2), 'writes', 10_000 + outMs)
+      await site.pass(8000)
+      await site.pause([site.leader], 6000)
+      await site.pass(12_000)
+      await site.pause(site.storage(2), 6000)
+      await site.pass(12_000)
+      expect(await site.countRounds()).to.be.within(2, 3)
+      expect(site.changes).to.deep.equal([])
+      site.hasBalancer = true
+      await site.pass(400)
+      await site.expectOut(site.storage(2), 'writes')
     })
 
     it('keeps a gateway out during an election', async () => {

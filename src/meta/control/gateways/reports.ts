@@ -25,17 +25,18 @@ function interleave<T>(items: readonly T[], groupOf: (item: T) => string): T[] {
 
 export class GatewayReports {
   /** Oldest first. */
-  readonly #reports = new Map<string, { readonly reach: Reach; readonly atMs: number }>()
+  readonly #reports = new Map<string, { readonly reach: Reach | undefined; readonly atMs: number }>()
   #probed: { readonly storage: ProbedStorage; readonly atMs: number } | undefined
 
-  /** Stores the report of `gateway`, and returns those of the others. */
-  exchange(gateway: string, own: Reach, nowMs: number): { others: Reach[]; isAlone: boolean } {
+  /** Stores the report of `gateway` if it has one, and returns those of the others. */
+  exchange(gateway: string, own: Reach | undefined, nowMs: number): { others: Reach[]; isAlone: boolean } {
     const reports = this.#reports
     const distinct = new Map<string, Reach>()
     reports.delete(gateway)
     for (const [other, { reach, atMs }] of reports) {
       if (reports.size >= gatewaysMax || nowMs - atMs > gatewayTimes.silenceMs) reports.delete(other)
-      else if (nowMs - atMs <= reportMs) distinct.set(`${reach.hasLeader} ${reach.replicas} ${reach.missed}`, reach)
+      else if (reach !== undefined && nowMs - atMs <= reportMs)
+        distinct.set(`${reach.hasLeader} ${reach.replicas} ${reach.missed}`, reach)
     }
     reports.set(gateway, { reach: own, atMs: nowMs })
     return { others: [...distinct.values()], isAlone: reports.size === 1 }

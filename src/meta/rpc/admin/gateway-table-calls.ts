@@ -55,11 +55,12 @@ export function createGatewayTableCalls(
       else gateways.heartbeat(identity, caller.stream, security)
       return {}
     },
-    compareGateway: async ({ id, startedMs, reach }) => {
+    compareGateway: async ({ id, startedMs, reach, isListening }) => {
       checkGatewayId(id)
       if (!reach) throw new StoreError('INVALID_ARGUMENT', 'field reach is missing')
       const nowMs = deps.env.clock.monotonicMs()
-      const compared = reports.exchange(`${id} ${safeCounter(startedMs, 'started_ms')}`, reach, nowMs)
+      const gateway = `${id} ${safeCounter(startedMs, 'started_ms')}`
+      const compared = reports.exchange(gateway, isListening ? undefined : reach, nowMs)
       if (deps.control.current === undefined)
         return { ...compared, leader: [...deps.replicator.status().leaderAddresses] }
       const { topology } = await deps.control.loadedLeader()

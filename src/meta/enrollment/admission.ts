@@ -25,6 +25,8 @@ const vacatedPort = 1
 export interface CheckIn {
   readonly request: holdfast.v1.CheckInRequest
   readonly challenge: Uint8Array
+  /** An earlier request on the stream has proven this key. */
+  readonly provenKey?: Uint8Array | undefined
   /** The caller's IP address. */
   readonly from: string
   readonly signal: AbortSignal

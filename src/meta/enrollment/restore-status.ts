@@ -2,7 +2,7 @@
 
 import { isRemovedStorageNode, machineWithKey } from '../../core/meta/machines/read.ts'
 import { restoreKey, restoreRecord } from '../../core/meta/machines/restore-record.ts'
-import { machineKeys, retiredRecord } from '../../core/meta/machines/schema.ts'
+import { machineKeys, type MachineRecord, retiredRecord } from '../../core/meta/machines/schema.ts'
 import { addressOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -10,8 +10,14 @@ import type { CheckIn } from './admission.ts'
 import { membersOf } from './answers.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
 
-/** Each member asks all of them every few seconds. */
+/** While one is absent, each member asks all of them every few seconds. */
 const serversMax = 32
+
+/** The machines on which a restore is looked for. */
+export function serversOf({ machine }: EnrollmentDeps): MachineRecord[] {
+  const machines = machine.points.machines()
+  return machines.filter(({ role }) => role === 'server').slice(0, serversMax)
+}
 
 export function restoreStatusOf(
   deps: EnrollmentDeps,
@@ -35,12 +41,11 @@ export function restoreStatusOf(
     isUnknown: machine === undefined && records.get(machineKeys.retired(publicKey), retiredRecord) === undefined,
   }
   if (machine?.isRevoked !== false) return status
-  const servers = machines.filter(({ role }) => role === 'server').slice(0, serversMax)
   return {
     ...status,
     isAdmitted: true,
     storageIds: machine.storageIds.filter((id) => !isRemovedStorageNode(records, id)),
-    servers: servers.map(({ host, port }) => addressOf(host, port)),
+    servers: serversOf(deps).map(({ host, port }) => addressOf(host, port)),
   }
 }
 

@@ -1,17 +1,19 @@
 /**
- * The Enrollment service: a challenge, one signed request and one answer on each stream.
+ * The Enrollment service: a challenge, one signed request and one answer on each stream. While a machine's state is
+ * unchanged, its further polls use the same stream.
  *
  * Invariants: nothing but the challenge is sent before the signature is verified. A refusal or a new state is confirmed
  * by a barrier, because a machine acts on both. Certificates are issued only after a Raft entry has allowed them.
  */
 
 import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import { isRenewalDue, renewalMs } from '../../core/meta/machines/certificates.ts'
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
 import { admittedMachine, checkRenewal } from '../../core/meta/machines/join.ts'
 import { machineWithKey } from '../../core/meta/machines/read.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
-import { peerIpOf } from '../../model/address.ts'
+import { addressOf, peerIpOf } from '../../model/address.ts'
 import { isTokenId } from '../../model/enrollment/token.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isHexId } from '../../model/ids.ts'
@@ -27,7 +29,7 @@ import { Admission, type CheckIn, probeCaller } from './admission.ts'
 import { issueCertificates, type MachineState, stateOf } from './answers.ts'
 import { type EnrollmentDeps, ownClockMs, requireSecured } from './deps.ts'
 import { MachineRequests } from './requests.ts'
-import { checkNotSuperseded, restoreStatusOf } from './restore-status.ts'
+import { checkNotSuperseded, restoreStatusOf, serversOf } from './restore-status.ts'
 import { unsealAuthority } from './sealed-key.ts'
 import { MachineSessions, pollMs } from './sessions.ts'
 
@@ -106,17 +108,21 @@ export class EnrollmentService {
       if (context.tls === undefined) throw new StoreError('UNAUTHENTICATED', 'machines check in over TLS')
       this.#requireLeader()
       const challenge = requireSecured(this.#deps).entropy.bytes(challengeBytes)
-      stream.onMessage((request) => {
+      let provenKey: Uint8Array | undefined
+      const onRequest = (request: holdfast.v1.CheckInRequest): void => {
         timer.cancel()
         stream.onMessage(() => fail(new StoreError('INVALID_ARGUMENT', 'a challenge allows one request')))
-        const checkIn = { request, challenge, from: peerIpOf(context.peer), signal: context.signal }
+        const checkIn = { request, challenge, provenKey, from: peerIpOf(context.peer), signal: context.signal }
         this.#run(checkIn, context).then((reply) => {
           if (context.signal.aborted) return
           timer = limit()
           stream.send(reply)
-          stream.end()
+          if (!reply.keepsStream) return stream.end()
+          provenKey = Uint8Array.from(request.publicKey)
+          stream.onMessage(onRequest)
         }, fail)
-      })
+      }
+      stream.onMessage(onRequest)
       stream.send({ challenge, timeMs: clock.wallMs(), clockMs: ownClockMs(this.#deps) })
     } catch (error) {
       fail(error)
@@ -167,11 +173,12 @@ export class EnrollmentService {
   /** The machine that has signed the request. Admits it first, if it brings a token. */
   async #identify(checkIn: CheckIn): Promise<MachineRecord> {
     const deps = this.#deps
-    const { request, challenge } = checkIn
+    const { request, challenge, provenKey } = checkIn
     const { points } = deps.machine
     this.#requireLeader()
     const secured = requireSecured(deps)
-    if (!secured.driver.verify(request.publicKey, challenge, request.signature)) {
+    const isProven = provenKey !== undefined && equalBytes(provenKey, request.publicKey)
+    if (!isProven && !secured.driver.verify(request.publicKey, challenge, request.signature)) {
       throw new StoreError('UNAUTHENTICATED', 'the request is not signed with the machine key that it names')
     }
     if (request.clusterId !== '' && request.clusterId !== deps.machine.cluster()?.clusterId) {
@@ -233,8 +240,17 @@ export class EnrollmentService {
       if (this.requests.hasNews(state.machine.name, request)) return { stateTag: request.stateTag }
       const dueInMs = renewalMs(state.machine, state.authority.certificateMs) - clock.wallMs()
       const untilMs = Math.min(endMs, clock.monotonicMs() + dueInMs)
-      if (!(await this.sessions.poll(state.machine, untilMs, signal))) return { stateTag: request.stateTag }
+      const goesOn = await this.sessions.poll(state.machine, untilMs, signal)
+      if (!goesOn || clock.monotonicMs() >= endMs) return this.#unchanged(checkIn)
     }
+  }
+
+  #unchanged({ request: { stateTag, keepsStream } }: CheckIn): Reply {
+    this.#requireLeader()
+    if (!keepsStream) return { stateTag }
+    const servers = serversOf(this.#deps)
+    const present = servers.every((one) => this.sessions.isPresent(one)) ? servers : []
+    return { stateTag, keepsStream, presentServers: present.map(({ host, port }) => addressOf(host, port)) }
   }
 
   #needsCertificates({ request }: CheckIn, { machine, authority, reply }: MachineState): boolean {

@@ -54,6 +54,10 @@ export class MachineSessions {
     return holder !== undefined && this.#clock.monotonicMs() < holder.liveUntilMs ? holder : undefined
   }
 
+  isPresent({ publicKey }: MachineRecord): boolean {
+    return this.#liveHolder(toHex(publicKey)) !== undefined
+  }
+
   /** Makes `instance` the holder of the machine's key. Rejects with ALREADY_EXISTS if another one is running. */
   async claim(machine: MachineRecord, instance: string, signal: AbortSignal): Promise<void> {
     const key = toHex(machine.publicKey)

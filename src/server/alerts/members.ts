@@ -1,5 +1,6 @@
 /** A server's calls to the meta members about alerts. A silent member delays no other. */
 
+import { withTimeout } from '../../base/async/timeout.ts'
 import { syncChallenge } from '../../meta/alerts/exchange.ts'
 import type { SyncReply, SyncRequest } from '../../model/alerts/sync.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -10,6 +11,10 @@ import type { AlertEnv, AlertMembership } from './ports.ts'
 /** A busy leader may need long for its status. */
 const pollTimeoutMs = 30_000
 const callTimeoutMs = 4000
+/** Without an observation in this time, the leader may have changed. */
+const leaderMs = 1000
+/** A follower that has restarted gets the records again after this many polls. */
+const skippedPollsMax = 4
 
 export class AlertMembers {
   membership: AlertMembership | undefined
@@ -19,6 +24,10 @@ export class AlertMembers {
   readonly #polling = new Set<string>()
   /** Why the last call to an address failed. */
   readonly #errors = new Map<string, string>()
+  /** The member whose last reply to a poll had an observation. */
+  #leader: string | undefined
+  /** What the last poll of all members has told them, and the number of polls since. */
+  #told = { state: '', skipped: 0 }
   #client: { readonly ca: string; readonly net: NetClient } | undefined
 
   constructor(env: AlertEnv, request: () => SyncRequest, onReply: (reply: SyncReply) => void) {
@@ -58,15 +67,32 @@ export class AlertMembers {
     }
   }
 
-  /** Asks each member that has answered its last poll. The leader's reply has an observation. */
+  /** The leader's reply has an observation. While it answers and nothing is new, most polls leave the followers out. */
   poll(): void {
     const addresses = this.#addresses
     for (const address of this.#errors.keys()) if (!addresses.includes(address)) this.#errors.delete(address)
-    for (const address of addresses.filter((one) => !this.#polling.has(one))) {
-      const release = (): boolean => this.#polling.delete(address)
-      this.#polling.add(address)
-      this.#call(address, { wantsObservation: true }, pollTimeoutMs).then(release, release)
+    const leader = this.#leader
+    const state = JSON.stringify([addresses, this.#request()])
+    const isQuiet = state === this.#told.state && this.#errors.size === 0 && this.#told.skipped++ < skippedPollsMax
+    const pollAll = (except?: string): void => {
+      this.#told = { state, skipped: 0 }
+      for (const address of addresses) if (address !== except) this.#pollOne(address).catch(() => undefined)
     }
+    if (!isQuiet || leader === undefined) return pollAll()
+    withTimeout(this.#env.clock, leaderMs, this.#pollOne(leader), () => false)
+      .then((isObserved) => isObserved || pollAll(leader))
+      .catch(() => undefined)
+  }
+
+  /** Skips a member that has not answered its last poll. Resolves to true after an observation. */
+  async #pollOne(address: string): Promise<boolean> {
+    if (this.#polling.has(address)) return false
+    this.#polling.add(address)
+    const reply = await this.#call(address, { wantsObservation: true }, pollTimeoutMs)
+    this.#polling.delete(address)
+    if (reply?.observation !== undefined) this.#leader = address
+    else if (this.#leader === address) this.#leader = undefined
+    return this.#leader === address
   }
 
   async tellAll(): Promise<void> {

@@ -4,6 +4,7 @@ import { brokenAssertionIn } from '../../base/assert.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { toHex } from '../../base/bytes.ts'
 import { shellWord } from '../../base/shell-word.ts'
+import { pollMs } from '../../meta/enrollment/sessions.ts'
 import { addressOf } from '../../model/address.ts'
 import type { ActionHandlers } from '../../model/enrollment/machine-actions.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
@@ -30,6 +31,8 @@ import { findMachineKey, repairFiles, repairMasterKey } from './repair.ts'
 const settleMsMax = 5000
 /** How often a running machine checks its files, while its certificates are valid and the leader answers. */
 const checkEveryMs = 600_000
+/** The leader's list of servers is current until its next answer is overdue. */
+const presentMs = pollMs + 1000
 /** The machine is removed, revoked, unknown, a clone or recorded elsewhere, or has metadata that the cluster has lost. */
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'PERMISSION_DENIED',
@@ -102,6 +105,8 @@ export class Enrollment {
   #checked = { atMs: 0, certificates: [] as readonly (Certificate | undefined)[] }
   /** Set from a move until `follow` has reported its assignment. */
   #hasMoved = false
+  /** From the leader's last answer, with its monotonic time. */
+  #present: { readonly servers: readonly string[]; readonly atMs: number } | undefined
 
   private constructor(files: MachineFiles, saved: SavedMachine, instance: string) {
     this.#env = files.env
@@ -160,6 +165,12 @@ export class Enrollment {
   /** Only on a member. It changes with the CA and with the master key. */
   get sealedCaKey(): string | undefined {
     return this.#saved.authority?.sealedKey
+  }
+
+  /** The addresses of the servers while all of them check in with a leader of this cluster incarnation, and otherwise none. */
+  presentServers(incarnation: number): readonly string[] {
+    if (this.#present === undefined || this.#saved.incarnation !== incarnation) return []
+    return this.#env.clock.monotonicMs() - this.#present.atMs < presentMs ? this.#present.servers : []
   }
 
   /** Ends the current wait of `follow`, which then asks again. */
@@ -234,6 +245,7 @@ export class Enrollment {
           outage.ended()
           task.succeeded()
         } catch (cause) {
+          this.#present = undefined
           if (waiting.aborted) continue
           const error = asStoreError(cause, 'follow the cluster')
           if (finalCodes.has(error.code) || brokenAssertionIn(error)) throw error
@@ -261,9 +273,16 @@ export class Enrollment {
     const tasks = reports.take()
     const make = (): SignedRequest => ({
       key: this.#key,
-      request: { ...this.#request(options, stateTag), lostMemberId: options.lostMemberId() ?? '', requests, tasks },
+      request: {
+        ...this.#request(options, stateTag),
+        lostMemberId: options.lostMemberId() ?? '',
+        requests,
+        tasks,
+        keepsStream: true,
+      },
     })
     const reply = await link.checkIn(search.addresses, make, waiting)
+    this.#present = { servers: reply.presentServers, atMs: this.#env.clock.monotonicMs() }
     runner.answered(requests, reply.requests)
     await search.leaderAnswered(this.assignment)
     if (!reply.assignment) return stateTag

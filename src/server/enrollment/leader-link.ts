@@ -6,7 +6,7 @@ import { pollMs } from '../../meta/enrollment/sessions.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import type { NetClient } from '../../ports/net.ts'
+import type { Duplex, NetClient } from '../../ports/net.ts'
 import { abortReason, throwIfAborted } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { enrollmentMethods } from '../../wire/methods.ts'
@@ -30,6 +30,14 @@ export interface SignedRequest {
 /** Called once the leader is verified. If it throws, nothing is sent. */
 export type MakeRequest = (challenge: Challenge) => SignedRequest
 
+/** A stream that the leader has left open for the next request. */
+interface KeptStream {
+  readonly address: string
+  readonly stream: Duplex<holdfast.v1.CheckInRequest.$Properties, holdfast.v1.CheckInReply>
+  readonly challenge: Challenge
+  readonly signature: Uint8Array
+}
+
 /** True for the failure of one node. Any other error is the cluster's answer. */
 function isOfNode({ code }: StoreError): boolean {
   const codes = ['NOT_LEADER', 'UNAVAILABLE', 'TIMEOUT', 'SHUTTING_DOWN', 'NO_QUORUM', 'TLS_FAILED', 'CANCELLED']
@@ -42,6 +50,7 @@ export class LeaderLink {
   readonly #net: NetClient
   /** The node that answered last. */
   #leader: string | undefined
+  #kept: KeptStream | undefined
 
   /** Trusts only `ca`, and presents no certificate, because the machine's own may have expired. */
   constructor({ clock, network }: EnrollmentEnv, ca: string, log: Log) {
@@ -83,36 +92,49 @@ export class LeaderLink {
   /** Asks only this address. */
   exchange(address: string, make: MakeRequest, signal: AbortSignal): Promise<holdfast.v1.CheckInReply> {
     throwIfAborted(signal)
+    const kept = this.#kept?.address === address ? this.#kept : undefined
+    if (kept === undefined) this.#kept?.stream.destroy()
+    this.#kept = undefined
     return new Promise((resolve, reject) => {
       const openedMs = this.#clock.wallMs()
-      const stream = this.#net.open(address, enrollmentMethods.checkIn)
+      const stream = kept?.stream ?? this.#net.open(address, enrollmentMethods.checkIn)
       const limit = (ms: number): Timer =>
         afterAllowingDelay(this.#clock, ms, () =>
           stream.destroy(new StoreError('TIMEOUT', `${address}: no answer within ${ms / 1000} s`)),
         )
-      let timer = limit(challengeMs)
+      let timer = limit(kept === undefined ? challengeMs : answerMs)
       const stopListening = onAbort(signal, () => stream.destroy(abortReason(signal)))
+      const ask = (challenge: Challenge): void => {
+        const { key, request } = make(challenge)
+        const signature = kept?.signature ?? key.sign(challenge.bytes)
+        stream.onMessage((reply) => {
+          resolve(reply)
+          if (!reply.keepsStream) return stream.end()
+          timer.cancel()
+          stopListening()
+          this.#kept = { address, stream, challenge, signature }
+        })
+        stream.send({ ...request, publicKey: key.publicKey, signature })
+      }
       stream.onMessage(({ challenge, timeMs, clockMs }) => {
         timer.cancel()
         timer = limit(answerMs)
         const skewFrom = (ms: number): number => Math.max(0, openedMs - ms) + Math.min(0, this.#clock.wallMs() - ms)
         const [skewMs = 0] = [timeMs, clockMs || timeMs].map(skewFrom).sort((a, b) => Math.abs(a) - Math.abs(b))
-        const { key, request } = make({ bytes: challenge, skewMs })
-        stream.onMessage((reply) => {
-          resolve(reply)
-          stream.end()
-        })
-        stream.send({ ...request, publicKey: key.publicKey, signature: key.sign(challenge) })
+        ask({ bytes: challenge, skewMs })
       })
       stream.onClose((error) => {
         timer.cancel()
         stopListening()
+        if (this.#kept?.stream === stream) this.#kept = undefined
         reject(error ?? new StoreError('UNAVAILABLE', `${address} closed the stream without an answer`))
       })
+      if (kept !== undefined) ask(kept.challenge)
     })
   }
 
   close(): Promise<void> {
+    this.#kept?.stream.destroy()
     return this.#net.close()
   }
 }

@@ -7,11 +7,11 @@
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
-import type { Assignment } from '../../model/enrollment/machines.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { DataDirectory } from '../directories.ts'
+import type { Enrollment } from '../enrollment/enrollment.ts'
 import { MachineFiles } from '../enrollment/files.ts'
 import { LeaderLink, type SignedRequest } from '../enrollment/leader-link.ts'
 import type { EnrollmentEnv, MachineKey } from '../enrollment/ports.ts'
@@ -23,6 +23,8 @@ import { forgottenAt } from './restore-machine.ts'
 type News = holdfast.v1.RestoreStatus
 
 const pollMs = 5000
+/** A copy of a machine can check in while the machine itself is restored, so the question is still asked now and then. */
+const skippedPollsMax = 60
 const leaderlessPollMs = 1000
 /** A leader of release 0.4 refuses the question, and logs that. */
 const refusedPollMs = 600_000
@@ -31,7 +33,7 @@ export interface FollowerParts {
   readonly env: EnrollmentEnv
   readonly data: DataDirectory
   readonly state: Pick<SavedState, 'current' | 'update'>
-  readonly enrollment: { readonly assignment: Assignment }
+  readonly enrollment: Pick<Enrollment, 'assignment' | 'presentServers'>
   readonly say: (line: string) => void
   /** Creates a token at these members with the machine's own credentials, and joins with it. No node is running. */
   rejoin(addresses: readonly string[]): Promise<void>
@@ -113,11 +115,23 @@ export class RestoreFollower {
       const known = state.current.incarnation ?? before
       if (news !== undefined && (await this.#mustRestart(news, known))) return news
       // A full filesystem must not stop the machine. The next round tries again.
-      if (news !== undefined) await this.#note(news, known, signal).catch(() => undefined)
+      const isNoted = news !== undefined && (await this.#note(news, known, signal).catch(() => false))
       const idleMs = this.#isRefused ? refusedPollMs : leaderlessPollMs
       await sleep(env.clock, news === undefined ? idleMs : pollMs, signal).catch(() => undefined)
+      if (isNoted) await this.#whileAllPresent(news, signal).catch(() => undefined)
     }
     return undefined
+  }
+
+  /** A server that checks in with this machine's leader runs no restored cluster. */
+  async #whileAllPresent({ incarnation, servers }: News, signal: AbortSignal): Promise<void> {
+    const { env, enrollment } = this.#parts
+    for (let skipped = 0; skipped < skippedPollsMax; skipped++) {
+      const present = enrollment.presentServers(incarnation)
+      if (present.join() !== servers.join()) return
+      if (!enrollment.assignment.members.every(({ address }) => present.includes(address))) return
+      await sleep(env.clock, pollMs, signal)
+    }
   }
 
   /** The answer of the leader with the highest cluster incarnation. */
@@ -158,7 +172,8 @@ export class RestoreFollower {
     return (await OldDirectory.read(data.metaStores(metaName), metaName)).lastIndex <= sourceIndex
   }
 
-  async #note(news: News, known: number | undefined, signal: AbortSignal): Promise<void> {
+  /** Resolves to true if the machine belongs to the cluster of `news`. */
+  async #note(news: News, known: number | undefined, signal: AbortSignal): Promise<boolean> {
     const { state } = this.#parts
     const { incarnation, servers } = news
     const own = await this.#ownIncarnation()
@@ -166,7 +181,7 @@ export class RestoreFollower {
       // The machine would have stopped by now, unless the old members are still a majority.
       await this.#checkNotOutdated(news).catch(({ message }: Error) => this.#parts.say(message))
     }
-    if (!news.isAdmitted || incarnation < (known ?? 0) || incarnation !== (own ?? incarnation)) return
+    if (!news.isAdmitted || incarnation < (known ?? 0) || incarnation !== (own ?? incarnation)) return false
     const isRestored = incarnation > (known ?? 1)
     await state.update({ incarnation, servers, ...(isRestored && forgottenAt(incarnation)) })
     if (isRestored)
@@ -174,6 +189,7 @@ export class RestoreFollower {
         news.members.map(({ address }) => address),
         signal,
       )
+    return true
   }
 
   async #follow(news: News, aside: string | undefined): Promise<void> {

@@ -26,6 +26,12 @@ export class DeadlineTimer {
     })
   }
 
+  /** Forgets all deadlines. */
+  clear(): void {
+    this.#timer?.cancel()
+    this.#dueMs = Number.POSITIVE_INFINITY
+  }
+
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()

@@ -34,6 +34,7 @@ export function builtInDocument(name: BuiltInPolicyName): JsonObject {
 }
 
 const compiled = new Map<BuiltInPolicyName, Policy>()
+let runJobs: Policy | undefined
 
 export function builtInPolicy(name: BuiltInPolicyName): Policy {
   const policy = compiled.get(name) ?? compilePolicy(name, builtInDocument(name))
@@ -46,7 +47,8 @@ export function builtInPolicy(name: BuiltInPolicyName): Policy {
  * can already read every key's secret.
  */
 export function runJobsPolicy(): Policy {
-  return compilePolicy('run jobs', documentOf(allow(['holdfast:RunJobs', 'holdfast:SubscribeWebhook'], '*')))
+  runJobs ??= compilePolicy('run jobs', documentOf(allow(['holdfast:RunJobs', 'holdfast:SubscribeWebhook'], '*')))
+  return runJobs
 }
 
 /** A policy that a recovery dropped, or that only a newer binary can parse, denies everything: it may have held a Deny. */

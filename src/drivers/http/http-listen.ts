@@ -31,8 +31,8 @@ export async function listenHttp(
   { purpose, whenTaken, connectionsMax, requestMs = requestMsDefault, create = createServer }: HttpUse,
   onRequest: RequestListener,
 ): Promise<HttpServer> {
-  // Node enforces both timeouts only when it checks its connections, by default every 30 s.
-  const connectionsCheckingInterval = Math.ceil(requestMs / 10)
+  // Node enforces both timeouts only when it checks its connections, by default every 30 s. Each check wakes the process.
+  const connectionsCheckingInterval = Math.ceil(requestMs / 2)
   const server = create(
     { requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval },
     onRequest,

@@ -30,8 +30,8 @@ const joinBytesMax = 8 * 1024
  * sends one after receiving data: on a slow link, that is an uploading client's only sign of progress.
  */
 const probeMs = 1000
-/** On a stream without bulk data, both sides send a probe after this many intervals, as gRPC sends pings. */
-const keepaliveIntervals = 5
+/** On a stream without bulk data, a side sends a probe after this many intervals without output. */
+const keepaliveIntervals = { client: 10, server: 6 } as const
 /** Intervals without input after which such a stream is closed. Unlike time, they do not pass while this process is paused. */
 const silentIntervalsMax = { client: 15, server: 40 } as const
 
@@ -61,6 +61,8 @@ export class LaneStream implements FrameStream<LaneFrame> {
   #isCloseDue = false
   #stopProbes: () => void = () => undefined
   #intervals = 0
+  /** The number of intervals that had ended at the last output. */
+  #sentInterval = 0
   /** The last interval with input, and the byte count at its end. */
   #heard = { interval: 0, bytes: 0 }
   /** The last probe is still unsent. This keeps probes from piling up for a peer that does not read. */
@@ -127,6 +129,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     }
     if (this.#queue.length === 0) this.#scheduleFlush()
     this.#queue.push({ frame, callback })
+    this.#sentInterval = this.#intervals
     return true
   }
 
@@ -175,7 +178,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     const interval = ++this.#intervals
     const isDue = this.#isBulk
       ? this.#isServer && arrivedBytes !== this.#reportedBytes
-      : interval % keepaliveIntervals === 0
+      : interval - this.#sentInterval >= keepaliveIntervals[this.#isServer ? 'server' : 'client']
     // Pending writes already detect a dead peer.
     if (isDue || (paused && socket.writableLength === 0)) this.probe()
     if (this.#isBulk) return
@@ -191,6 +194,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     if (this.#probing || socket === undefined || socket.writableEnded) return
     const { arrivedBytes } = this.reader
     this.#reportedBytes = arrivedBytes
+    this.#sentInterval = this.#intervals
     const frame = Buffer.allocUnsafe(headBytes)
     putHead(frame, 0, kinds.probe, 0, arrivedBytes)
     this.#probing = true

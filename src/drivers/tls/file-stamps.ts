@@ -1,26 +1,32 @@
 /** Tells that certificate files are unchanged without reading them. */
 
-import { stat } from 'node:fs/promises'
+import { statSync } from 'node:fs'
+import { stat, statfs } from 'node:fs/promises'
 import { isPemText } from './pem.ts'
 
 /** Two changes within the resolution of a filesystem's times get the same time. */
 const settledMs = 2000
 /** Nodes that share a process watch the same files at the same moment. */
 const pending = new Map<string, Promise<string | undefined>>()
+/** The types of ext4, XFS, Btrfs, ZFS, tmpfs and overlayfs. They answer a repeated `stat` from memory. */
+const localTypes = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0x0102_1994, 0x794c_7630])
+/** By path. A synchronous `stat` saves the wake-ups of the thread pool, but could hang on a network filesystem. */
+const filesystems = new Map<string, { readonly dev: number; readonly isLocal: boolean }>()
 
 async function readStamp(path: string): Promise<string | undefined> {
   try {
-    const { dev, ino, size, ctimeMs } = await stat(path)
+    const known = filesystems.get(path)
+    const { dev, ino, size, ctimeMs } = known?.isLocal ? statSync(path) : await stat(path)
+    if (known?.dev !== dev) filesystems.set(path, { dev, isLocal: localTypes.has((await statfs(path)).type) })
     return Math.abs(Date.now() - ctimeMs) < settledMs ? undefined : `${dev} ${ino} ${size} ${ctimeMs}`
   } catch {
+    filesystems.delete(path)
     return undefined
-  } finally {
-    pending.delete(path)
   }
 }
 
 function stampOfFile(path: string): Promise<string | undefined> {
-  const stamp = pending.get(path) ?? readStamp(path)
+  const stamp = pending.get(path) ?? readStamp(path).finally(() => pending.delete(path))
   pending.set(path, stamp)
   return stamp
 }

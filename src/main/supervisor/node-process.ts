@@ -12,6 +12,7 @@ import { roleVariable, tokenFileVariable } from '../../config/credentials/web-id
 import { masterKeyVariable } from '../../config/secrets.ts'
 import { type NodeKind, nodeSettings } from '../node/node-settings.ts'
 import { tailOf } from '../local/logs.ts'
+import { every } from '../../drivers/system/shared-timer.ts'
 import { makeDirectory } from '../process/directories.ts'
 
 /** The command line of this build. */
@@ -39,7 +40,9 @@ export function withoutUnusedCertificates(environment: NodeJS.ProcessEnv): NodeJ
   return Object.keys(environment).some(mayUse) ? environment : { ...environment, NODE_EXTRA_CA_CERTS: undefined }
 }
 
-const zombieCheckMs = 1000
+const zombieCheckMs = 4000
+/** The threads of any process need a moment to end, so one sighting is not enough. */
+const zombieConfirmMs = 1000
 
 /** True for a killed process with a thread that waits for a hung disk. Its exit is reported only when the disk answers. */
 function isStuckZombie(pid: number): boolean {
@@ -129,15 +132,16 @@ export class NodeProcess {
     this.#alive = true
     return new Promise((resolve) => {
       let hasEnded = false
-      // The threads of any process need a moment to end, so one sighting is not enough.
-      let sightings = 0
-      const timer = setInterval(() => {
-        if (isStuckZombie(this.lastPid) && ++sightings > 1) end('SIGKILL')
-      }, zombieCheckMs).unref()
+      const confirm = (): void => {
+        if (!hasEnded && isStuckZombie(this.lastPid)) end('SIGKILL')
+      }
+      const stopChecks = every(zombieCheckMs, () => {
+        if (isStuckZombie(this.lastPid)) setTimeout(confirm, zombieConfirmMs).unref()
+      })
       const end = (how: string): void => {
         if (hasEnded) return
         hasEnded = true
-        clearInterval(timer)
+        stopChecks()
         this.#alive = false
         this.exitReason = how
         resolve()

@@ -11,6 +11,7 @@ import { asStoreError } from '../../model/errors.ts'
 import { type Task, taskOf, type WithTasks } from '../../ports/tasks.ts'
 import type { NodeKind } from '../node/node-settings.ts'
 import { EmbeddedNode } from './embedded-node.ts'
+import { every } from '../../drivers/system/shared-timer.ts'
 import { rotateLog } from './log-rotation.ts'
 import { NodeProcess, type ProcessOptions } from './node-process.ts'
 import { DrillPauses } from './pauses.ts'
@@ -52,7 +53,7 @@ const restartBackoff = { firstMs: 200, maxMs: 30_000 }
 const steadyMs = 5000
 const stopMs = 10_000
 /** A busy gateway logs about 2 MB in this time. */
-const rotateEveryMs = 1000
+const rotateEveryMs = 4000
 
 function stopRank(kind: NodeKind): number {
   return ['storage', 'meta'].indexOf(kind) + 1
@@ -75,7 +76,7 @@ export function startFailureOf(child: Child): string {
 export class Supervisor {
   readonly #options: SupervisorOptions
   readonly #entries = new Map<Child, Entry>()
-  readonly #rotation: NodeJS.Timeout
+  readonly #stopRotation: () => void
   #isStopping = false
   /** Called when a child has been restarted or has ended. */
   onChange: () => void = () => undefined
@@ -85,7 +86,7 @@ export class Supervisor {
   constructor(options: SupervisorOptions) {
     this.#options = options
     const task = taskOf(options, 'rotate the logs')
-    this.#rotation = setInterval(() => {
+    this.#stopRotation = every(rotateEveryMs, () => {
       const paths = new Set(this.children.map(({ logPath }) => logPath))
       const failure = [...paths].map((path) => rotateLog(path)).find((error) => error !== undefined)
       if (failure === undefined) task.succeeded()
@@ -93,7 +94,7 @@ export class Supervisor {
       for (const [child, { spec, startedMs = 0 }] of this.#entries) {
         if (child.alive && performance.now() - startedMs >= steadyMs) this.#taskOf(spec).succeeded()
       }
-    }, rotateEveryMs).unref()
+    })
   }
 
   get tasks(): WithTasks['tasks'] {
@@ -221,7 +222,7 @@ export class Supervisor {
   /** Leaves the kinds running that stop after `last`. */
   async stopAll(last: NodeKind = 'meta'): Promise<void> {
     this.#isStopping = true
-    clearInterval(this.#rotation)
+    this.#stopRotation()
     for (const { hold } of this.#entries.values()) hold?.release()
     for (let rank = 0; rank <= stopRank(last); rank++) {
       await Promise.all(this.children.filter(({ kind }) => stopRank(kind) === rank).map((child) => this.stop(child)))

@@ -12,7 +12,7 @@ import { DeadlineTimer } from '../../base/async/deadline-timer.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { merged } from '../../base/merged.ts'
 import { StoreError, withOutcome } from '../../model/errors.ts'
-import type { Clock } from '../../ports/clock.ts'
+import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Duplex, NetClient } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -27,6 +27,11 @@ import type { Trace } from '../call/trace.ts'
 /** The least time between two pings that measure the round trip. */
 const timedPingMs = 1000
 
+/** Calls that follow each other more closely share their timers. For others, a timer that stays is a needless wake-up. */
+const sharedTimersMs = 200
+/** The pause-aware clock polls, so it measures only this last part of a long poll's timeout. */
+const longPollEndMs = 1000
+
 const callsMax = 4096
 
 interface Waiting {
@@ -38,6 +43,8 @@ interface Waiting {
   readonly onProgress: (() => void) | undefined
   readonly timeoutMs: number
   readonly isQuiet: boolean
+  /** Runs until the last part of a long poll's timeout. */
+  readonly sleep: Timer | undefined
 }
 
 export class Link {
@@ -54,6 +61,8 @@ export class Link {
   /** One timer for the earliest deadline of all pending calls. */
   readonly #due: DeadlineTimer
   #nextCall = 1
+  #calledMs = Number.NEGATIVE_INFINITY
+  #sharesTimers = false
   /** Pending calls that the keepalive ignores. */
   #quiet = 0
   #closed: StoreError | undefined
@@ -176,7 +185,21 @@ export class Link {
     this.#waiting.delete(call)
     if (waiting.isQuiet) this.#quiet--
     waiting.stopListening()
+    waiting.sleep?.cancel()
+    if (this.#waiting.size === 0 && !this.#sharesTimers) this.#stopTimers()
     return waiting
+  }
+
+  #stopTimers(): void {
+    this.#keepalive.stop()
+    this.#due.clear()
+  }
+
+  #watchEnd(call: number): void {
+    const waiting = this.#waiting.get(call)
+    if (waiting === undefined) return
+    waiting.dueMs = this.#running.monotonicMs() + longPollEndMs
+    this.#due.watch(waiting.dueMs)
   }
 
   #abandon(call: number, error: StoreError): void {
@@ -224,8 +247,13 @@ export class Link {
       )
     }
     const call = this.#nextCall++
-    const dueMs = this.#running.monotonicMs() + timeoutMs
-    const leftMs = deadlineOf(signal) - this.#clock.monotonicMs()
+    const sleeps = isLongPoll && timeoutMs > longPollEndMs && timeoutMs < Number.POSITIVE_INFINITY
+    const dueMs = sleeps ? Number.POSITIVE_INFINITY : this.#running.monotonicMs() + timeoutMs
+    const nowMs = this.#clock.monotonicMs()
+    this.#sharesTimers = nowMs - this.#calledMs < sharedTimersMs
+    this.#calledMs = nowMs
+    if (sleeps && this.#waiting.size === 0) this.#stopTimers()
+    const leftMs = deadlineOf(signal) - nowMs
     if (leftMs < Number.POSITIVE_INFINITY) request.timeoutMs = Math.max(1, Math.ceil(leftMs))
     return new Promise((resolve, reject) => {
       request.call = call
@@ -238,7 +266,8 @@ export class Link {
       const stopListening = onAbort(signal, () => this.#abandon(call, withOutcome(abortReason(signal), 'unknown')))
       // A node that has never answered may be dead, so even a long poll pings it.
       const isQuiet = isLongPoll && this.answered
-      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, isQuiet, onProgress })
+      const sleep = sleeps ? this.#clock.after(timeoutMs - longPollEndMs, () => this.#watchEnd(call)) : undefined
+      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, isQuiet, sleep, onProgress })
       if (isQuiet) this.#quiet++
       else if (this.#waiting.size === this.#quiet + 1) this.#keepalive.start()
       this.#due.watch(dueMs)

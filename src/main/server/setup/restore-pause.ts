@@ -8,6 +8,7 @@
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { every } from '../../../drivers/system/shared-timer.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { httpOf, isReady } from '../../local/node-http.ts'
 import { lastClusterFile } from '../checks/saved-settings.ts'
@@ -80,19 +81,19 @@ export async function pauseServer(dir: string, isNamed: boolean, signal: AbortSi
 export class RestoreRequest {
   readonly #dir: string
   readonly #asked = new AbortController()
-  readonly #timer: NodeJS.Timeout
+  readonly #stopWatching: () => void
   readonly signal: AbortSignal = this.#asked.signal
 
   constructor(dir: string) {
     this.#dir = dir
     const requested = pathOf(dir, 'requested')
-    this.#timer = setInterval(() => {
+    this.#stopWatching = every(watchMs, () => {
       if (isHeld(requested) && advance(requested, pathOf(dir, 'accepted'))) this.#asked.abort()
-    }, watchMs).unref()
+    })
   }
 
   close(): void {
-    clearInterval(this.#timer)
+    this.#stopWatching()
   }
 
   /** Call it when the nodes have stopped. Resolves when the command has ended, or `stopping` aborts. */

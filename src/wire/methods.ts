@@ -372,8 +372,10 @@ export const storageMethods = {
   ping: method(`${storage}Ping`, 'stream', 'open', v1.IdentifyRequest, v1.IdentifyReply),
 }
 
+const attach = method('/holdfast.v1.NodeControl/Attach', 'stream', 'storage-node', v1.NodeMessage, v1.MetaOrder)
+
 export const nodeMethods = {
-  attach: method('/holdfast.v1.NodeControl/Attach', 'stream', 'storage-node', v1.NodeMessage, v1.MetaOrder),
+  attach: { ...attach, frequent: true } satisfies typeof attach,
   findLeader: method(
     '/holdfast.v1.NodeControl/FindLeader',
     'stream',

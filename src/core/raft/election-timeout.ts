@@ -16,6 +16,8 @@ const extensionMax = 3
 const busyMax = 8
 /** Half-life of the extension, in election timeouts. */
 const halfLifeTimeouts = 240
+/** Election timeouts without a long silence after which the hosts count as calm. */
+const calmTimeouts = 60
 
 export class AdaptiveTimeout {
   readonly #electionTicks: number
@@ -26,6 +28,7 @@ export class AdaptiveTimeout {
   /** One long silence was seen, so the next one extends the timeout. */
   #sawSilence = false
   #updatedAt = 0
+  #stalledAt = 0
 
   constructor(electionTicks: number) {
     this.#electionTicks = electionTicks
@@ -34,6 +37,11 @@ export class AdaptiveTimeout {
   /** Ticks added to the election timeout. */
   get extra(): number {
     return this.#extra
+  }
+
+  /** True unless silences have extended the timeout, and the last of them was recent. */
+  get isCalm(): boolean {
+    return this.#extra === 0 || this.#now - this.#stalledAt >= calmTimeouts * this.#electionTicks
   }
 
   tick(): void {
@@ -57,6 +65,7 @@ export class AdaptiveTimeout {
     const silence = this.#now - spoke
     if (silence > busyMax * this.#electionTicks) return
     const wanted = Math.min(2 * silence, (1 + extensionMax) * this.#electionTicks) - this.#electionTicks
+    if (wanted > 0) this.#stalledAt = this.#now
     if (wanted <= 0 || wanted * 2 < this.#extra) return
     if (this.#sawSilence) this.#extra = Math.max(this.#extra, wanted)
     this.#sawSilence = true

@@ -34,11 +34,11 @@ function isIdle(state: RaftState): boolean {
   return idleElapsed >= (role === 'leader' ? 2 : 1) * electionTicks
 }
 
-/** Reads bring heartbeats of their own and so end this step. A member that has seen stalls does not send sparsely. */
+/** Reads bring heartbeats of their own and so end this step. So does a stall, for a while. */
 function isSparse(state: RaftState): boolean {
   const { role, heartbeatGap, heartbeatTicks, idleHeartbeatTicks: idleTicks } = state
   if (state.clusterVersion < sparseVersion || idleTicks === heartbeatTicks || !isIdle(state)) return false
-  if (role === 'leader') return heartbeatGap >= idleTicks && state.adaptiveTimeout.extra === 0
+  if (role === 'leader') return heartbeatGap >= idleTicks && state.adaptiveTimeout.isCalm
   // A follower may see a shorter gap than the leader has left.
   return heartbeatGap >= idleTicks / 2 && !state.timeoutShortened
 }
@@ -74,9 +74,10 @@ export function expectHeartbeat(state: RaftState, id: string): void {
 /** A follower's timer leaves a heartbeat this much time to be late. */
 const graceTicks = 2
 
-/** Ticks until the next one that must be on time; at least 1. */
+/** Ticks until the next one that must be on time; at least 1. Infinite for the only member, which has no timeout. */
 export function ticksUntilDue(state: RaftState): number {
   if (!isIdle(state)) return 1
+  if (state.role === 'leader' && state.progress.size === 0) return Number.POSITIVE_INFINITY
   const interval = heartbeatInterval(state)
   if (state.role === 'leader') return Math.max(1, interval - state.heartbeatElapsed)
   // Short of the election timeout, because a host cannot tell how many of these ticks it spent paused.

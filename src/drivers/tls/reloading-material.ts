@@ -9,7 +9,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { taskOf, type WithTasks } from '../../ports/tasks.ts'
-import { untilNextPeriod } from '../system/shared-timer.ts'
+import { untilNextPeriod } from '../../base/delay/period.ts'
 import { stampOf } from './file-stamps.ts'
 import { formatTime } from './identity.ts'
 import {

@@ -5,7 +5,7 @@ import type { CertificateValidity } from '../../model/access/certificate-expiry.
 import { asStoreError } from '../../model/errors.ts'
 import { taskOf, type Tasks } from '../../ports/tasks.ts'
 import type { WebCertificate } from '../http/http-web.ts'
-import { untilNextPeriod } from '../system/shared-timer.ts'
+import { untilNextPeriod } from '../../base/delay/period.ts'
 import { stampOf } from './file-stamps.ts'
 import { validityOf, validityProblem } from './identity.ts'
 import { parseCertificates, parsePrivateKey, readPem, refused } from './pem.ts'

@@ -28,7 +28,7 @@ import { SpaceWatch } from './free-space.ts'
 import { LogProbe } from '../wal/log-probe.ts'
 import { statusOf } from './status.ts'
 import type { RaftReplicator } from '../common/raft-replicator.ts'
-import { Housekeeping } from '../peers/housekeeping.ts'
+import { Housekeeping, sleepTicks, sleepTicksMax } from '../peers/housekeeping.ts'
 import { TimeoutPace } from '../peers/timeout-pace.ts'
 import { Ticker } from './ticker.ts'
 import { unknownOutcome, Waiters } from './waiters.ts'
@@ -55,8 +55,6 @@ export function createReplicator(
 
 /** Limit on proposals that wait to be applied. Further ones get OVERLOADED. */
 const waitersMax = 32768
-/** Limit on the ticks that an idle node sleeps through, because housekeeping waits for them. */
-const sleepTicksMax = 10
 
 class RaftHost implements RaftReplicator {
   readonly #env: Env
@@ -121,7 +119,7 @@ class RaftHost implements RaftReplicator {
       env.clock,
       config.raft.tickMs,
       (count) => this.#tick(count),
-      () => this.#ticksUntilDue(),
+      () => sleepTicks(this.#running, config.raft.tickMs),
     )
   }
 
@@ -262,13 +260,11 @@ class RaftHost implements RaftReplicator {
     this.#pump()
   }
 
-  #ticksUntilDue(): number {
-    return Math.min(this.#running?.core.ticksUntilDue ?? 1, sleepTicksMax)
-  }
-
-  #tick(count: number): void {
+  #tick(elapsed: number): void {
     const running = this.#running
     if (running === undefined || (this.#phase !== 'running' && this.#phase !== 'stopping')) return
+    // A longer sleep must not time out a call that came at its end.
+    const count = Math.min(elapsed, sleepTicksMax)
     const timed = this.#pace.timed(count)
     this.#core((raft) => {
       raft.clock(this.#nowTicks())
@@ -278,10 +274,10 @@ class RaftHost implements RaftReplicator {
     })
     for (let tick = 0; tick < timed; tick++) this.#waiters.tick(readExpired)
     running.pipelines.tick()
-    this.#probe.tick(count * this.#config.raft.tickMs, running.pipelines.appending, this.#space.full)
+    this.#probe.tick(elapsed * this.#config.raft.tickMs, running.pipelines.appending, this.#space.full)
     running.members.tick()
     running.contact.tick()
-    this.#housekeeping.tick(running, count, this.#nowTicks())
+    this.#housekeeping.tick(running, elapsed, this.#nowTicks())
   }
 
   /** Longest time that proposals wait during a leadership transfer. */
@@ -346,7 +342,7 @@ class RaftHost implements RaftReplicator {
         this.#onMembers?.()
       }
       running.transport.flush()
-      this.#ticker.replan()
+      this.#probe.slept(this.#ticker.replan() * this.#config.raft.tickMs)
     } catch (error) {
       this.#fatal(error)
     }

@@ -49,13 +49,16 @@ export class Ticker {
     this.#onTicks(count)
   }
 
-  /** Moves the timer if `ticksUntilDue` has changed. */
-  replan(): void {
+  /** Moves the timer if `ticksUntilDue` has changed. Returns the ticks that were slept through and are now skipped. */
+  replan(): number {
     const ticks = this.#ticksUntilDue()
-    if (ticks === this.#planned || this.#deferred) return
+    if (ticks === this.#planned || this.#deferred) return 0
     // Ticks that are overdue now precede the event that changed the plan, so they must not count after it.
-    this.#lastMs += this.#elapsedTicks() * this.#tickMs
+    const elapsed = this.#elapsedTicks()
+    const slept = Math.min(elapsed, this.#planned - 1)
+    this.#lastMs += elapsed * this.#tickMs
     this.#arm(ticks)
+    return slept
   }
 
   #elapsedTicks(): number {

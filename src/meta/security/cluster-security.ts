@@ -5,6 +5,7 @@
  * replies tell the leader the mode, the certificate expiry and the anonymous callers of each member.
  */
 
+import { untilNextPeriod } from '../../base/delay/period.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import { reportedCertificates } from '../../model/access/certificate-expiry.ts'
 import { isBeyondLoopback } from '../../model/address.ts'
@@ -126,7 +127,7 @@ export class ClusterSecurity {
 
   #schedule(security: NodeSecurity): void {
     if (this.#stopped) return
-    this.#timer = this.#env.clock.after(tickMs, () => {
+    this.#timer = this.#env.clock.after(untilNextPeriod(this.#env.clock.monotonicMs(), tickMs), () => {
       // Certificates expire without any event.
       this.#guard?.recheck()
       taskOf(this.#env, 'follow the security mode')

@@ -1,5 +1,6 @@
 /** A meta node's source of cluster time: the leader decides it (term-time.ts), and any other member estimates it. */
 
+import { untilNextPeriod } from '../../base/delay/period.ts'
 import { noHold, type TimeRecord } from '../../core/meta/time/schema.ts'
 import { agrees, likeliestMs, type Reading } from '../../core/time/agreement.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -64,7 +65,7 @@ export class ClusterTime {
     this.#task = task
     const checked = (): void => {
       if (this.#leading !== time) return
-      this.#timer = this.#env.clock.after(checkMs, check)
+      this.#timer = this.#env.clock.after(untilNextPeriod(this.#env.clock.monotonicMs(), checkMs), check)
       if (this.#decided === time) return
       this.#decided = time
       decided()

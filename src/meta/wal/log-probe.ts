@@ -53,6 +53,11 @@ export class LogProbe {
     else this.#set(this.#error === undefined ? undefined : 'failing')
   }
 
+  /** Time has passed for which no tick comes. */
+  slept(elapsedMs: number): void {
+    this.#sinceProbeMs += elapsedMs
+  }
+
   /** Resolves when no probe is in flight. */
   async drain(): Promise<void> {
     await this.#writing

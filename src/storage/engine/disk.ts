@@ -149,7 +149,7 @@ export class Disk implements DiskEngine {
     const onRun = (): void => {
       this.#arena.trim((bytes) => deps.extents.arena(bytes))
       parts.table.retryRefused()
-      this.#identity.startMaintenance()
+      this.#identity.probed()
       // Other programs may have used up free space since the last change.
       this.#compactor.schedule()
     }

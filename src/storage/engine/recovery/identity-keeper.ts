@@ -17,6 +17,8 @@ import { adoptIdentity, type DiskOwner, readIdentity, repairIdentity, writeIdent
 const upgradeVersion = 5
 /** Few enough that a slow disk does not seem to hang. */
 const renamesAtOnce = 512
+/** Files that were in order are compared again after this many probes. Each probe checks that one of them is intact. */
+const settledProbes = 12
 
 type KeeperParts = Pick<OpenDisk, 'path' | 'deps' | 'gate' | 'sum' | 'work'>
 
@@ -27,6 +29,7 @@ export class IdentityKeeper {
   #wantsUpgrade = false
   #isRenamed = false
   #lastFailure = ''
+  #probesLeft = 0
 
   constructor(disk: KeeperParts, identity: DiskIdentity) {
     this.#disk = disk
@@ -50,7 +53,7 @@ export class IdentityKeeper {
 
   /** Starts the upgrade once the cluster allows it. */
   configure(clusterVersion: number): void {
-    if (this.#learn(clusterVersion)) this.startMaintenance()
+    if (this.#learn(clusterVersion)) this.#startMaintenance()
   }
 
   /** True if this makes the upgrade due. */
@@ -81,21 +84,27 @@ export class IdentityKeeper {
     }
   }
 
-  startMaintenance(): void {
+  probed(): void {
+    if (--this.#probesLeft <= 0) this.#startMaintenance()
+  }
+
+  #startMaintenance(): void {
     this.maintain().catch(() => undefined)
   }
 
   async #maintain(): Promise<void> {
     const { deps, gate, path, sum } = this.#disk
+    this.#probesLeft = 0
     if (gate.refusal !== undefined || gate.closing) return
     if ((await readIdentity(deps.files, path, sum))?.diskId !== this.#current.diskId) return
     if (this.#wantsUpgrade && this.#current.format === undefined)
       this.#current = await writeIdentity(deps.files, { ...this.#current, format: diskFormat }, sum)
     if (this.#current.format !== undefined && !this.#isRenamed) {
       this.#isRenamed = (await deps.extents.upgradeNames?.(renamesAtOnce)) ?? true
-      if (!this.#isRenamed) this.startMaintenance()
+      if (!this.#isRenamed) this.#startMaintenance()
     }
     for (const file of await repairIdentity(deps.files, this.#current, sum))
       deps.log.warn('an identity file was written again', { disk: path, file })
+    this.#probesLeft = settledProbes
   }
 }

@@ -1,27 +1,18 @@
-/** A thread that hashes bytes in shared memory (see hash-threads.ts). It answers each order, in their order. */
+/** A thread that hashes bytes in shared memory (see hash-threads.ts). */
 
-import { createHash, type Hash } from 'node:crypto'
-import { parentPort, workerData } from 'node:worker_threads'
+import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
+import { type HashOrder, HashQueue } from './hash-queue.ts'
+import type { SharedMemory } from './parallel-md5.ts'
 
-export interface HashOrder {
-  /** The offset of the body's ring buffer. */
-  readonly ring: number
-  /** Set in a body's first order. */
-  readonly algorithms: readonly string[] | undefined
-  readonly offset: number
-  readonly length: number
-  /** The reply then has the digests in hex. Other replies are empty. */
-  readonly isLast: boolean
-}
+const port = parentPort as MessagePort
+const queue = new HashQueue(workerData as SharedMemory, (reply) => port.postMessage(reply))
 
-const memory = workerData as Uint8Array
-const bodies = new Map<number, Hash[]>()
-
-parentPort?.on('message', ({ ring, algorithms, offset, length, isLast }: HashOrder) => {
-  const hashes = algorithms?.map((algorithm) => createHash(algorithm)) ?? bodies.get(ring) ?? []
-  bodies.set(ring, hashes)
-  for (const hash of hashes) hash.update(memory.subarray(offset, offset + length))
-  parentPort?.postMessage(isLast ? hashes.map((hash) => hash.digest('hex')) : [])
+port.on('message', (order: HashOrder) => {
+  queue.add(order)
+  do {
+    for (let next = receiveMessageOnPort(port); next !== undefined; next = receiveMessageOnPort(port)) {
+      queue.add(next.message as HashOrder)
+    }
+  } while (queue.step())
 })
-// The first message says that the thread is ready.
-parentPort?.postMessage([])
+port.postMessage('ready')

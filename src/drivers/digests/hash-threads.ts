@@ -10,7 +10,10 @@ import { Worker } from 'node:worker_threads'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { BackgroundHash, BackgroundHashing, HashAlgorithm } from '../../ports/compute/digests.ts'
-import type { HashOrder } from './hash-program.ts'
+import type { HashOrder, HashReply } from './hash-queue.ts'
+import type { SharedMemory } from './parallel-md5.ts'
+
+declare const WebAssembly: { Memory: new (pages: { initial: number; maximum: number; shared: true }) => SharedMemory }
 
 /** MD5 takes a millisecond for this much, so the two messages of an order cost little. */
 const orderBytes = 512 * 1024
@@ -20,31 +23,44 @@ const ringsPerThread = 16
 /** Four threads hash more than one main thread can receive. */
 const threadsMax = 4
 const idleMs = 10_000
+/** A page of WebAssembly. The first one is for the thread's own use, and the rings follow. */
+const pageBytes = 64 * 1024
 
 /** Undefined if the thread has ended. */
 type Reply = readonly string[] | undefined
 
+function sharedMemory(bytes: number): SharedMemory {
+  try {
+    return new WebAssembly.Memory({ initial: bytes / pageBytes, maximum: bytes / pageBytes, shared: true })
+  } catch {
+    // A WebAssembly memory reserves gigabytes of address space, which `ulimit -v` may forbid.
+    return { buffer: new SharedArrayBuffer(bytes) }
+  }
+}
+
 class HashThread {
-  readonly memory = Buffer.from(new SharedArrayBuffer(ringsPerThread * ringBytes))
+  readonly #shared = sharedMemory(pageBytes + ringsPerThread * ringBytes)
+  readonly memory = Buffer.from(this.#shared.buffer)
   /** Empty unless the thread is running. */
   freeRings: number[] = []
   bodies = 0
   readonly #worker: Worker
-  /** Oldest first. */
-  readonly #awaited: ((reply: Reply) => void)[] = []
+  /** For each ring, oldest first. */
+  readonly #awaited = new Map<number, ((reply: Reply) => void)[]>()
   #ended: { readonly cause: unknown } | undefined
 
   constructor() {
     // Without these options, each thread would load the operator's preloaded modules.
     this.#worker = new Worker(new URL('hash-program.js', import.meta.url), {
-      workerData: this.memory,
+      workerData: this.#shared,
       execArgv: [],
       env: {},
     })
-    this.#awaited.push((reply) => {
-      if (reply !== undefined) this.freeRings = Array.from({ length: ringsPerThread }, (_, i) => i * ringBytes)
+    for (let i = 0; i < ringsPerThread; i++) this.#awaited.set(pageBytes + i * ringBytes, [])
+    this.#worker.on('message', (reply: HashReply | 'ready') => {
+      if (reply !== 'ready') this.#awaited.get(reply.ring)?.shift()?.(reply.digests)
+      else if (this.#ended === undefined) this.freeRings = [...this.#awaited.keys()]
     })
-    this.#worker.on('message', (reply: Reply) => this.#awaited.shift()?.(reply))
     this.#worker.on('error', (error) => this.#end(error)).on('exit', (code) => this.#end(code))
   }
 
@@ -55,7 +71,7 @@ class HashThread {
   run(order: HashOrder): Promise<Reply> {
     if (this.#ended !== undefined) return Promise.resolve(undefined)
     this.#worker.postMessage(order)
-    return new Promise((resolve) => this.#awaited.push(resolve))
+    return new Promise((resolve) => this.#awaited.get(order.ring)?.push(resolve))
   }
 
   release(ring: number): void {
@@ -66,7 +82,7 @@ class HashThread {
   #end(cause: unknown): void {
     this.#ended ??= { cause }
     this.freeRings = []
-    for (const resolve of this.#awaited.splice(0)) resolve(undefined)
+    for (const awaited of this.#awaited.values()) for (const resolve of awaited.splice(0)) resolve(undefined)
   }
 
   async stop(): Promise<void> {

@@ -15,15 +15,20 @@ export const allocateUninitialized: (size: number) => Uint8Array =
   typeof Buffer === 'undefined' ? (size) => new Uint8Array(size) : (size) => Buffer.allocUnsafeSlow(size)
 
 /** Free buffers of one size and alignment. */
-type FreeList = Uint8Array[]
+type FreeList = Pooled[]
+
+interface Pooled {
+  readonly memory: Uint8Array
+  readonly shelf: FreeList
+  isTaken: boolean
+}
 
 export class BytePool {
   readonly #keptBytesMax: number
   /** Indexed by log2 of the buffer size. */
   readonly #free: FreeList[] = []
   readonly #freeAligned: FreeList[] = []
-  /** Buffers in use, with their free list. */
-  readonly #out = new WeakMap<ArrayBufferLike, { readonly memory: Uint8Array; readonly shelf: FreeList }>()
+  readonly #own = new WeakMap<ArrayBufferLike, Pooled>()
   #keptBytes = 0
 
   constructor(keptBytesMax: number) {
@@ -46,20 +51,25 @@ export class BytePool {
     const shelf = shelves[exponent] ?? []
     shelves[exponent] = shelf
     const known = shelf.pop()
-    this.#keptBytes -= known?.length ?? 0
-    const memory = known ?? make(2 ** exponent)
-    this.#out.set(memory.buffer, { memory, shelf })
+    const memory = known?.memory ?? make(2 ** exponent)
+    if (known === undefined) this.#own.set(memory.buffer, { memory, shelf, isTaken: true })
+    else {
+      known.isTaken = true
+      this.#keptBytes -= memory.length
+    }
     return new Uint8Array(memory.buffer, memory.byteOffset, length)
   }
 
-  /** Returns the whole buffer that contains this piece. Buffers from elsewhere are ignored. */
-  giveBack({ buffer }: Uint8Array): void {
-    const out = this.#out.get(buffer)
-    if (out === undefined) return
-    this.#out.delete(buffer)
-    this.#keptBytes += out.memory.length
-    out.shelf.push(out.memory)
-    if (this.#keptBytes > this.#keptBytesMax) this.#makeRoom(out.shelf)
+  /** Returns the whole buffer that contains this piece. False for a buffer from elsewhere, which is ignored. */
+  giveBack({ buffer }: Uint8Array): boolean {
+    const pooled = this.#own.get(buffer)
+    if (pooled === undefined) return false
+    if (!pooled.isTaken) return true
+    pooled.isTaken = false
+    this.#keptBytes += pooled.memory.length
+    pooled.shelf.push(pooled)
+    if (this.#keptBytes > this.#keptBytesMax) this.#makeRoom(pooled.shelf)
+    return true
   }
 
   /** Leaves all free buffers to the garbage collector. */
@@ -72,7 +82,8 @@ export class BytePool {
   #makeRoom(inUse: FreeList): void {
     const others = [...this.#free, ...this.#freeAligned].filter((shelf) => shelf !== undefined && shelf !== inUse)
     for (const shelf of [...others, inUse]) {
-      while (this.#keptBytes > this.#keptBytesMax && shelf.length > 0) this.#keptBytes -= shelf.pop()?.length ?? 0
+      while (this.#keptBytes > this.#keptBytesMax && shelf.length > 0)
+        this.#keptBytes -= shelf.pop()?.memory.length ?? 0
     }
   }
 }

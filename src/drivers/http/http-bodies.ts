@@ -8,6 +8,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebBody } from '../../ports/web.ts'
+import { pieceMemory } from '../../wire/byte-pool.ts'
 import { closeAfterDelivery, watchReader } from '../net/reader-watch.ts'
 
 /** A longer body is sent with back-pressure. */
@@ -18,6 +19,9 @@ const fastWriteMs = 200
 /** The slowest rate at which a small body may arrive. */
 const smallBodyBytesPerMs = 4
 const freedBytesMin = 16 * 1024
+/** Joined pieces fit the CPU's second-level cache. */
+const joinedBytesMax = 256 * 1024
+const joinedPiecesMax = 64
 
 export interface BodyTimes {
   /** How long the peer may send nothing. A reader gets more time (reader-watch.ts). */
@@ -55,10 +59,16 @@ function waitForPeer(
 
 /**
  * The pieces of a body that is still arriving. They flow while the reader keeps up. With `read`, Node would stop and
- * restart the socket for each piece, and join waiting pieces with a copy.
+ * restart the socket for each piece, and join waiting pieces in new memory.
+ *
+ * The pieces of one event-loop iteration are joined in pooled memory. TLS delivers 16 KiB at a time, and passing so
+ * little through a reader's promises costs many times as much as the copy.
  */
 class ArrivingBody {
-  readonly pieces: Buffer[] = []
+  readonly #pieces: Buffer[] = []
+  #bytes = 0
+  #leftBytes = 0
+  #iterationEnd: NodeJS.Immediate | undefined
   readonly #request: IncomingMessage
   readonly #signal: AbortSignal
   readonly #stopListening: () => void
@@ -67,14 +77,45 @@ class ArrivingBody {
 
   constructor(request: IncomingMessage, signal: AbortSignal) {
     this.#request = request.on('data', this.#onData).on('end', this.#wake).on('close', this.#wake)
+    // The stream would schedule a tick for each piece, even if it only passes the piece on.
+    const push = request.push.bind(request)
+    request.push = (piece: Buffer | null): boolean => {
+      if (piece === null || this.#waiter === undefined || request.readableLength > 0) return push(piece)
+      this.#onData(piece)
+      return true
+    }
     this.#signal = signal
     this.#stopListening = onAbort(signal, () => this.#waiter?.reject(signal.reason))
   }
 
   readonly #onData = (piece: Buffer): void => {
-    this.pieces.push(piece)
+    this.#pieces.push(piece)
+    this.#bytes += piece.length
+    const isFull = this.#bytes + piece.length > joinedBytesMax || this.#pieces.length >= joinedPiecesMax
     if (this.#waiter === undefined) this.#request.pause()
-    this.#wake()
+    else if (isFull || this.#bytes >= this.#leftBytes) this.#wake()
+    else this.#iterationEnd ??= setImmediate(this.#onIterationEnd)
+  }
+
+  readonly #onIterationEnd = (): void => {
+    this.#iterationEnd = undefined
+    if (this.#pieces.length > 0) this.#wake()
+  }
+
+  /** All that has arrived. */
+  take(): Uint8Array | undefined {
+    const pieces = this.#pieces.splice(0)
+    const bytes = this.#bytes
+    this.#bytes = 0
+    if (pieces.length <= 1) return pieces[0]
+    const joined = pieceMemory.take(bytes)
+    let at = 0
+    for (const piece of pieces) {
+      joined.set(piece, at)
+      at += piece.length
+    }
+    freePieces(pieces)
+    return joined
   }
 
   readonly #wake = (): void => {
@@ -83,7 +124,8 @@ class ArrivingBody {
   }
 
   /** Resolves when there is a piece, or the request has ended or is destroyed. Rejects like `waitForPeer`. */
-  wait(ms: number): Promise<void> {
+  wait(ms: number, leftBytes: number): Promise<void> {
+    this.#leftBytes = leftBytes
     if (this.#signal.aborted) return Promise.reject(this.#signal.reason)
     if (this.#timer?.ms === ms) this.#timer.timeout.refresh()
     else {
@@ -98,6 +140,7 @@ class ArrivingBody {
 
   /** The rest of the body is not delivered. */
   close(): void {
+    this.#waiter = undefined
     clearTimeout(this.#timer?.timeout)
     this.#stopListening()
     this.#request.off('data', this.#onData).off('end', this.#wake).off('close', this.#wake)
@@ -110,14 +153,22 @@ let closedPort: MessagePort | undefined
  * Node allocates each piece of a body anew, and V8 marks its whole heap every few dozen megabytes of them. A buffer that
  * is transferred to a closed port is freed at once. Node 20 has no `ArrayBuffer.prototype.transfer`.
  */
-export function freePiece({ buffer, length }: Uint8Array): void {
-  // A small piece may share its buffer with others.
-  if (length < freedBytesMin || length !== buffer.byteLength) return
+function freePieces(pieces: readonly Uint8Array[]): void {
+  const buffers: ArrayBuffer[] = []
+  for (const { buffer, length } of pieces) {
+    // A small piece may share its buffer with others.
+    if (length >= freedBytesMin && length === buffer.byteLength) buffers.push(buffer as ArrayBuffer)
+  }
+  if (buffers.length === 0) return
   if (closedPort === undefined) {
     closedPort = new MessageChannel().port1
     closedPort.close()
   }
-  closedPort.postMessage(undefined, [buffer as ArrayBuffer])
+  closedPort.postMessage(undefined, buffers)
+}
+
+export function freePiece(piece: Uint8Array): void {
+  if (!pieceMemory.giveBack(piece)) freePieces([piece])
 }
 
 /** `onRead` is called before the first read. */
@@ -137,11 +188,11 @@ export function requestBody(
         if (request.readableAborted) {
           throw new StoreError('CANCELLED', 'the HTTP client disconnected before the end of its request')
         }
-        const piece = arriving === undefined ? (request.read() as Buffer | null) : arriving.pieces.shift()
+        const piece = arriving === undefined ? (request.read() as Buffer | null) : arriving.take()
         leftBytes -= piece?.length ?? 0
         if (piece) yield piece
         else if (request.complete && request.readableLength === 0) return
-        else await (arriving ??= new ArrivingBody(request, signal)).wait(waitMs())
+        else await (arriving ??= new ArrivingBody(request, signal)).wait(waitMs(), leftBytes)
       }
     } finally {
       arriving?.close()

@@ -179,7 +179,10 @@ export class RequestPayload implements Payload {
     checkDigests(plan, computed, this.#source.hasOwnChecksum ? trailers : undefined)
     const checksum = algorithm && value !== undefined ? ({ algorithm, type: 'FULL_OBJECT', value } as const) : undefined
     this.#digests = { md5: computed.md5, checksum }
-    if (last !== undefined) yield last
+    if (last === undefined) return
+    yield last
+    // `collect` may keep the only piece of a body.
+    if (this.#freesPieces && last.length !== size) this.#source.free?.(last)
   }
 
   digests(): ReturnType<Payload['digests']> {

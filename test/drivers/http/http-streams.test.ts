@@ -63,21 +63,37 @@ describe('http for browsers: streams and TLS', () => {
   })
 
   it('gives a slow reader all of a body, and frees the pieces that it is done with', async () => {
-    const sent = randomBytes(MiB)
+    const sent = randomBytes(8 * MiB)
     const copies: Buffer[] = []
-    let freed = 0
+    const used = new Set<ArrayBufferLike>()
     const url = await serve(async ({ body }) => {
       for await (const piece of body.stream()) {
         if (copies.length % 3 === 2) await sleep(2)
         copies.push(Buffer.from(piece))
         body.free?.(piece)
-        if (piece.length === 0) freed++
+        used.add(piece.buffer)
       }
       return text('')
     })
     await fetch(url, { method: 'PUT', body: sent })
     expect(Buffer.concat(copies).equals(sent)).to.equal(true)
-    expect(freed).to.be.above(4)
+    // A buffer is either detached or used again.
+    expect([...used].reduce((sum, { byteLength }) => sum + byteLength, 0)).to.be.below(2 * MiB)
+  })
+
+  it('joins the pieces that arrive together, up to a limit', async () => {
+    const pieces: string[] = []
+    await serve(async ({ body }) => {
+      for await (const piece of body.stream()) pieces.push(Buffer.from(piece).toString())
+      return text('done')
+    })
+    const socket = send('transfer-encoding: chunked\r\n\r\n1\r\n-\r\n')
+    await until('the reader waits', () => pieces.length === 1)
+    const digits = [...'0123456789'.repeat(10)]
+    socket.write(`${digits.map((digit) => `1\r\n${digit}\r\n`).join('')}0\r\n\r\n`)
+    await until('the answer arrives', () => socket.answer.endsWith('done'))
+    expect(pieces.join('')).to.equal(`-${digits.join('')}`)
+    expect(pieces.map(({ length }) => length)).to.deep.equal([1, 64, 36])
   })
 
   it('discards the rest of a body whose reader has stopped, and serves the next request', async () => {

@@ -13,6 +13,7 @@ import { createNodeClock } from '../drivers/system/clock.ts'
 import { nodeCrypto } from '../drivers/system/crypto.ts'
 import { createNodeEntropy } from '../drivers/system/entropy.ts'
 import { createGrpcClient } from '../drivers/grpc/client.ts'
+import type { InProcessServers } from '../drivers/in-process/server.ts'
 import { plainKernel } from '../core/erasure/field.ts'
 import { createSimdKernel } from '../drivers/erasure/simd-kernel.ts'
 import { createXxHasher } from '../drivers/system/hasher.ts'
@@ -29,6 +30,9 @@ import { packageVersion } from './process/package-version.ts'
 
 /** False if `HOLDFAST_LANE=off`: this process then uses gRPC instead of the TCP lane. */
 export const lane: boolean = parseBoolean(process.env['HOLDFAST_LANE'] ?? '') !== false
+
+/** The nodes that share this process. Its clients call them without a socket. */
+export const inProcess: InProcessServers | undefined = lane ? new Map() : undefined
 
 export interface NodeEnvOptions extends WithTasks {
   /** Events below this level are dropped; default `info`. */
@@ -73,7 +77,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
     followActivity(metrics, options.role)
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
-  const dialing = { log, lane, security: options.clientSecurity }
+  const dialing = { log, lane, inProcess, security: options.clientSecurity }
   const by = options.fields?.['by']
   const clock = createNodeClock()
   return {

@@ -153,8 +153,7 @@ export class TlsFront {
     const problem = peer?.problem(material, 'the node')
     if (problem === undefined) connection.certificate = peer
     else this.#refuse(connection, `the client's certificate ${problem}`)
-    const identity = connection.certificate?.identity()
-    const node = identity?.cluster === material.own?.identity.cluster ? identity : undefined
+    const node = connection.certificate?.nodeOfCluster(material)
     const authenticated = (): void => {
       if (connection.isAuthenticated) return
       connection.isAuthenticated = true

@@ -30,8 +30,10 @@ import type { ClientSecurity } from '../tls/types.ts'
 import type { ChannelPool } from './channels.ts'
 import { errorOfDial, errorOfStatus } from './status.ts'
 import { processWindows, type WindowPool } from './windows.ts'
+import { createInProcessClient } from '../in-process/client.ts'
+import type { InProcessServers } from '../in-process/server.ts'
 import { connectLane, type LaneCall } from '../lane/client.ts'
-import { laneCodec } from '../lane/stream.ts'
+import { clientLaneCodec } from '../lane/stream.ts'
 import { TwoWayDuplex } from '../net/two-way-duplex.ts'
 
 const openMsDefault = 5000
@@ -52,6 +54,8 @@ export interface GrpcClientOptions {
   readonly openMs?: number
   /** False: everything goes over gRPC; for tests and comparisons. */
   readonly lane?: boolean
+  /** These servers are called without a socket. */
+  readonly inProcess?: InProcessServers | undefined
 }
 
 /** The main direction of a stream. Chunk streams go both ways and are split by TwoWayDuplex. */
@@ -264,24 +268,14 @@ class GrpcClientDriver implements NetClient {
   }
 
   #onLane<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>, call: LaneCall, over: () => void): Duplex<QO, RI> {
-    const { bulk } = method
-    const open = createDuplex(
-      call.stream,
-      laneCodec(
-        bulk?.request,
-        (message: QO) => method.encodeRequest(message),
-        bulk?.reply,
-        (bytes) => method.decodeReply(bytes),
-      ),
-      {
-        ...call,
-        // The caller may open its next stream before the socket has closed.
-        abort: (error) => {
-          over()
-          call.abort(error)
-        },
+    const open = createDuplex(call.stream, clientLaneCodec(method), {
+      ...call,
+      // The caller may open its next stream before the socket has closed.
+      abort: (error) => {
+        over()
+        call.abort(error)
       },
-    )
+    })
     call.onClosed((error) => {
       over()
       open.closed(error)
@@ -303,5 +297,7 @@ class GrpcClientDriver implements NetClient {
 }
 
 export function createGrpcClient(options: GrpcClientOptions): NetClient {
-  return new GrpcClientDriver(options)
+  const { inProcess, security } = options
+  const network = new GrpcClientDriver(options)
+  return inProcess === undefined ? network : createInProcessClient(network, inProcess, security)
 }

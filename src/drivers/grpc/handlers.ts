@@ -1,6 +1,6 @@
 /**
- * Adapts the handlers of the NetServer port to grpc-js, to bare HTTP/2 and to the lane. Messages are decoded here and
- * not by grpc-js, so that a malformed request gets INVALID_ARGUMENT with our error detail.
+ * Adapts the handlers of the NetServer port to grpc-js, bare HTTP/2, the lane and in-process calls. Messages are decoded
+ * here and not by grpc-js, so that a malformed request gets INVALID_ARGUMENT with our error detail.
  */
 
 import type { ServerHttp2Stream } from 'node:http2'
@@ -10,8 +10,9 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { type Credentials, parseRelayed, type RelayedClient, relayedHeader } from '../../model/access/security.ts'
 import type { CallContext, Duplex, Method, SecureConnection } from '../../ports/net.ts'
 import type { Connection } from '../front/connection.ts'
+import type { InProcessHandler } from '../in-process/server.ts'
 import type { LaneCallEvents, LaneHandler } from '../lane/server.ts'
-import { laneCodec } from '../lane/stream.ts'
+import { serverLaneCodec } from '../lane/stream.ts'
 import { asBuffer, createDuplex, type DuplexCodec } from '../net/duplex.ts'
 import { connectionOf, credentialsOf } from './admission.ts'
 import { acceptBare } from './bare-server.ts'
@@ -29,7 +30,11 @@ class LazyContext implements CallContext {
   /** The guard asks for the key on every request of a session. */
   #key: { readonly credentials: Credentials | undefined } | undefined
 
-  constructor(connection: Connection | undefined, peer: () => string, header: (name: string) => unknown) {
+  constructor(
+    connection: Pick<Connection, 'tls' | 'peer'> | undefined,
+    peer: () => string,
+    header: (name: string) => unknown,
+  ) {
     this.tls = connection?.tls
     this.#peer = connection === undefined ? peer : () => connection.peer
     this.#header = header
@@ -198,12 +203,7 @@ export function laneHandler<QI, RI, QO, RO>(
 ): LaneHandler | undefined {
   const { bulk, frequent } = method
   if (bulk === undefined && frequent !== true) return undefined
-  const codec = laneCodec(
-    bulk?.reply,
-    (message: RO) => method.encodeReply(message),
-    bulk?.request,
-    (bytes) => method.decodeRequest(bytes),
-  )
+  const codec = serverLaneCodec(method)
   return (accept, metadata) => {
     const events: LaneCallEvents = {
       broken: (error) => open.duplex.destroy(error),
@@ -226,4 +226,56 @@ export function laneHandler<QI, RI, QO, RO>(
     const open = createDuplex(call.stream, codec, { abort, receivedBytes: () => call.stream.reader.arrivedBytes })
     startHandler(handler, open.duplex, context, method.path)
   }
+}
+
+/** Like `streamHandler`, for a caller in the same process (drivers/in-process). */
+export function inProcessHandler<QI, RI, QO, RO>(
+  method: Method<QI, RI, QO, RO>,
+  handler: (stream: Duplex<RO, QI>, context: CallContext) => void,
+  onFailure: (error: StoreError) => void,
+): InProcessHandler {
+  const codec = serverLaneCodec(method)
+  const isUnary = method.kind === 'unary'
+  return ({ end, caller, metadata }, over) => {
+    const context = new LazyContext(
+      caller,
+      () => caller.peer,
+      (name) => metadata?.[name],
+    )
+    let isRefused = false
+    const abort = (error: StoreError): void => {
+      if (isUnary || error.code === 'INTERNAL') onFailure(error)
+      isRefused = true
+      open.closed(error)
+      end.abort(error)
+    }
+    const open = createDuplex(end, codec, { abort, receivedBytes: () => end.receivedBytes })
+    end.onClosed = (error) => {
+      over()
+      const isAnswered = isUnary && (isRefused || open.ended())
+      // Deferred, so that `destroy` never re-enters its caller.
+      if (!isAnswered) queueMicrotask(() => context.abort())
+      open.closed(error && brokenByPeer(method.path))
+    }
+    startHandler(handler, open.duplex, context, method.path)
+  }
+}
+
+/** Serves a unary method as a stream with one message in each direction. */
+export function unaryAsStream<In, Out>(
+  path: string,
+  handler: (request: In, context: CallContext) => Promise<Out>,
+): (stream: Duplex<Out, In>, context: CallContext) => void {
+  return (stream, context) =>
+    stream.onMessage((request) => {
+      handler(request, context)
+        .then((reply) => {
+          stream.send(reply)
+          stream.end()
+        })
+        .catch((thrown: unknown) => {
+          if (thrown instanceof AssertionError) throw thrown
+          stream.destroy(asStoreError(thrown, path))
+        })
+    })
 }

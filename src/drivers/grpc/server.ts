@@ -15,9 +15,10 @@ import type { Log } from '../../ports/log.ts'
 import type { Metrics } from '../../ports/metrics.ts'
 import type { CallContext, Duplex, Method, NetServer } from '../../ports/net.ts'
 import type { FrontOptions } from '../front/front.ts'
+import { InProcessServer, type InProcessServers } from '../in-process/server.ts'
 import type { LaneHandler } from '../lane/server.ts'
 import { isPlainCall } from './bare-server.ts'
-import { bareHandler, laneHandler, streamHandler, unaryHandler } from './handlers.ts'
+import { bareHandler, inProcessHandler, laneHandler, streamHandler, unaryAsStream, unaryHandler } from './handlers.ts'
 import { HealthService } from './health.ts'
 import { addReflection } from './reflection.ts'
 import { unreadBytesMax, UnreadReplies } from './unread-replies.ts'
@@ -44,6 +45,8 @@ export interface GrpcServerOptions extends FrontOptions {
   readonly metrics: Metrics
   /** False while the node should get no traffic, for `grpc.health.v1`; always true by default. */
   readonly ready?: () => boolean
+  /** The server enters itself here while it listens, for the clients of its own process. */
+  readonly inProcess?: InProcessServers | undefined
   /** Receive windows to grant from; the process's own by default. */
   readonly windows?: WindowPool
   /** Paths of streams that carry bulk data to this server. */
@@ -87,12 +90,14 @@ class GrpcServerDriver implements GrpcServer {
   readonly #bare = new Map<string, BareHandler>()
   readonly #lanes = new Map<string, LaneHandler>()
   readonly #unread: UnreadReplies
+  readonly #inProcess: InProcessServer | undefined
   #serving = false
   #sessions: ServerSessions | undefined
 
   constructor(options: GrpcServerOptions) {
     this.#options = options
     this.#unread = new UnreadReplies(options.unreadBytesMax ?? unreadBytesMax)
+    this.#inProcess = options.inProcess && new InProcessServer(options.inProcess, options.security)
     // Silence grpc-js on stderr. Its failures are reported as our own errors and log lines.
     setLogVerbosity(logVerbosity.NONE)
     this.#server = new Server({
@@ -113,8 +118,10 @@ class GrpcServerDriver implements GrpcServer {
     method: Method<QI, RI, QO, RO>,
     handler: (request: QI, context: CallContext) => Promise<RO>,
   ): void {
-    const wrapped = unaryHandler(method, handler, (error) => this.#failed(method.path, error), this.#unread)
+    const failed = (error: StoreError): void => this.#failed(method.path, error)
+    const wrapped = unaryHandler(method, handler, failed, this.#unread)
     this.#server.register(method.path, wrapped, identity, identity, 'unary')
+    this.#inProcess?.handlers.set(method.path, inProcessHandler(method, unaryAsStream(method.path, handler), failed))
     this.#bound(method.path)
   }
 
@@ -125,6 +132,7 @@ class GrpcServerDriver implements GrpcServer {
     const failed = (error: StoreError): void => this.#failed(method.path, error)
     this.#server.register(method.path, streamHandler(method, handler, failed), identity, identity, 'bidi')
     this.#bare.set(method.path, bareHandler(method, handler, failed))
+    this.#inProcess?.handlers.set(method.path, inProcessHandler(method, handler, failed))
     const lane = this.#options.lane === false ? undefined : laneHandler(method, handler, failed)
     if (lane !== undefined) this.#lanes.set(method.path, lane)
     this.#bound(method.path)
@@ -143,7 +151,7 @@ class GrpcServerDriver implements GrpcServer {
   }
 
   async listen(address: string): Promise<number> {
-    parseListenAddress(address)
+    const { host } = parseListenAddress(address)
     const port = await new Promise<number>((resolve, reject) => {
       this.#server.bindAsync(address, ServerCredentials.createInsecure(), (error, bound) => {
         if (error !== null) {
@@ -151,6 +159,7 @@ class GrpcServerDriver implements GrpcServer {
           return
         }
         this.#takeOver()
+        this.#inProcess?.listen(host, bound)
         resolve(bound)
       })
     })
@@ -177,6 +186,7 @@ class GrpcServerDriver implements GrpcServer {
   async close(graceMs: number): Promise<void> {
     this.setServing(false)
     this.#health.close()
+    const inProcess = this.#inProcess?.close(graceMs)
     await new Promise<void>((resolve) => {
       const timer = setTimeout(() => this.#sessions?.destroyAll(), graceMs)
       this.#server.tryShutdown(() => {
@@ -184,6 +194,7 @@ class GrpcServerDriver implements GrpcServer {
         resolve()
       })
     })
+    await inProcess
   }
 }
 

@@ -25,6 +25,10 @@ export const dataBytesMax = 1024 * 1024
 /** Limit of a bulk stream's messages, by sender. A request holds at most a small chunk; thousands may be buffered. */
 export const messageBytesMax = { client: limits.inlineBytesMax + 16 * 1024, server: 256 * 1024 } as const
 
+export function oversized(length: number, max: number): StoreError {
+  return new StoreError('INVALID_ARGUMENT', `send a message of ${length} bytes: larger than the limit of ${max}`)
+}
+
 /** One message: bytes of an operation, or an encoded message of the method. */
 export interface LaneFrame {
   /** The operation that the bytes belong to; undefined for an encoded message. */
@@ -267,11 +271,12 @@ export class FrameReader {
 }
 
 /** A Uint8Array view. Receivers rely on `slice` to copy, which it does not on a Buffer. */
-function plain(bytes: Buffer): Uint8Array {
+export function plain(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-function newTarget(length: number): Buffer {
+/** Memory for a received frame. */
+export function newTarget(length: number): Buffer {
   if (length < directBytesMin) return Buffer.allocUnsafe(length)
   const { buffer, byteOffset } = pieceMemory.take(length)
   return Buffer.from(buffer, byteOffset, length)

@@ -6,10 +6,10 @@
  */
 
 import type { Socket } from 'node:net'
-import { StoreError } from '../../model/errors.ts'
+import type { StoreError } from '../../model/errors.ts'
 import type { DuplexCodec, FrameStream } from '../net/duplex.ts'
 import { limits } from '../../model/limits.ts'
-import type { BulkCodec } from '../../ports/net.ts'
+import type { BulkCodec, Method } from '../../ports/net.ts'
 import { every } from '../system/shared-timer.ts'
 import {
   dataBytesMax,
@@ -20,6 +20,7 @@ import {
   type LaneFrame,
   laneFrame,
   messageBytesMax,
+  oversized,
   putHead,
 } from './frames.ts'
 
@@ -123,8 +124,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     if (this.#dropped || this.#ending) return false
     const max = this.#messageBytesMax
     if (frame.request === undefined && frame.bytes.length > max) {
-      const message = `send a message of ${frame.bytes.length} bytes: larger than the limit of ${max}`
-      this.#ends.broken(new StoreError('INVALID_ARGUMENT', message))
+      this.#ends.broken(oversized(frame.bytes.length, max))
       return false
     }
     if (this.#queue.length === 0) this.#scheduleFlush()
@@ -256,7 +256,7 @@ function encodeFrames(queue: readonly Queued[], ending: boolean): Uint8Array[] {
 }
 
 /** Builds the lane codec from a method's codecs. */
-export function laneCodec<Out, In>(
+function laneCodec<Out, In>(
   out: BulkCodec<unknown, Out> | undefined,
   encode: (message: Out) => Uint8Array,
   into: BulkCodec<In, never> | undefined,
@@ -270,4 +270,14 @@ export function laneCodec<Out, In>(
     decode: ({ request, bytes }) =>
       request === undefined || into === undefined ? decode(bytes) : into.join({ request, bytes }),
   }
+}
+
+export function clientLaneCodec<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>): DuplexCodec<QO, RI, LaneFrame> {
+  const encode = (message: QO): Uint8Array => method.encodeRequest(message)
+  return laneCodec(method.bulk?.request, encode, method.bulk?.reply, (bytes) => method.decodeReply(bytes))
+}
+
+export function serverLaneCodec<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>): DuplexCodec<RO, QI, LaneFrame> {
+  const encode = (message: RO): Uint8Array => method.encodeReply(message)
+  return laneCodec(method.bulk?.reply, encode, method.bulk?.request, (bytes) => method.decodeRequest(bytes))
 }

@@ -123,7 +123,7 @@ function roleProblem(peer: Peer, role: NodeRole | undefined, material: TlsMateri
 }
 
 /** Throws TLS_FAILED unless the peer may receive the calls of `target`. */
-function verify(socket: TLSSocket, { address, role }: DialTarget, material: TlsMaterial): Peer {
+export function verifyServer(socket: TLSSocket, { address, role }: DialTarget, material: TlsMaterial): Peer {
   const peer = Peer.of(socket)
   if (peer === undefined) throw tlsFailed('the node sent no certificate')
   const problem =
@@ -132,6 +132,23 @@ function verify(socket: TLSSocket, { address, role }: DialTarget, material: TlsM
     roleProblem(peer, role, material)
   if (problem !== undefined) throw tlsFailed(`the node's certificate ${problem}`)
   return peer
+}
+
+/** The metadata with the access key for a call of `path`. Throws UNAUTHENTICATED if no header can hold the key. */
+export function keyHeaders(security: ClientSecurity, path: string): Readonly<Record<string, string>> | undefined {
+  const { credentials, relayed } = security
+  if (credentials === undefined || !path.startsWith('/holdfast.v1.Meta/')) return undefined
+  const { accessKeyId, secretAccessKey, sessionToken } = credentials
+  if (!isKeyText(accessKeyId) || !isKeyText(loginSecret(secretAccessKey))) {
+    const rule = `its id and its secret are each ${keyTextRule}`
+    throw new StoreError('UNAUTHENTICATED', `the access key is malformed: ${rule}`)
+  }
+  return {
+    [accessKeyHeader]: encodeKeyHeader(accessKeyId),
+    [secretKeyHeader]: encodeKeyHeader(loginSecret(secretAccessKey)),
+    ...(sessionToken && { [sessionTokenHeader]: sessionToken }),
+    ...(relayed && { [relayedHeader]: formatRelayed(relayed) }),
+  }
 }
 
 export class Dialer {
@@ -161,21 +178,8 @@ export class Dialer {
     return this.#security.credentials?.accessKeyId
   }
 
-  /** The metadata with the access key for a call of `path`. Throws UNAUTHENTICATED if no header can hold the key. */
   keyHeaders(path: string): Readonly<Record<string, string>> | undefined {
-    const { credentials, relayed } = this.#security
-    if (credentials === undefined || !path.startsWith('/holdfast.v1.Meta/')) return undefined
-    const { accessKeyId, secretAccessKey, sessionToken } = credentials
-    if (!isKeyText(accessKeyId) || !isKeyText(loginSecret(secretAccessKey))) {
-      const rule = `its id and its secret are each ${keyTextRule}`
-      throw new StoreError('UNAUTHENTICATED', `the access key is malformed: ${rule}`)
-    }
-    return {
-      [accessKeyHeader]: encodeKeyHeader(accessKeyId),
-      [secretKeyHeader]: encodeKeyHeader(loginSecret(secretAccessKey)),
-      ...(sessionToken && { [sessionTokenHeader]: sessionToken }),
-      ...(relayed && { [relayedHeader]: formatRelayed(relayed) }),
-    }
+    return keyHeaders(this.#security, path)
   }
 
   /** A client with a key never uses plain text, so its key cannot travel over it. */
@@ -231,14 +235,14 @@ export class Dialer {
       secureContext: this.#contextFor(material),
       ALPNProtocols: [...target.protocols],
       ...(isIP(host) === 0 && { servername: dnsName(host) }),
-      // `verify` makes both checks before anything is sent. It needs the certificate to name the cause of a failure.
+      // `verifyServer` makes both checks before anything is sent. It needs the certificate to name the cause of a failure.
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
     })
     const sentMs = performance.now()
     await ready(socket, 'secureConnect', signal)
     processClock.observed?.observe(performance.now() - sentMs)
-    this.#watch(socket, verify(socket, target, material))
+    this.#watch(socket, verifyServer(socket, target, material))
     return { socket, tcp }
   }
 

@@ -70,6 +70,12 @@ export class Peer {
     return identityOf(this.leaf)
   }
 
+  /** The node that the certificate names, if that is in the cluster of `material`. */
+  nodeOfCluster(material: TlsMaterial): NodeIdentity | undefined {
+    const identity = this.identity()
+    return identity?.cluster === material.own?.identity.cluster ? identity : undefined
+  }
+
   /** Why the handshake could not verify the chain, as a predicate for "the certificate". `judge` names this side. */
   problem(material: TlsMaterial, judge: string): string | undefined {
     const code = this.#verifyError

@@ -11,6 +11,7 @@ import { createNodeEntropy } from '../../drivers/system/entropy.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { identityOf } from '../../drivers/tls/identity.ts'
 import type { EnrollmentEnv, EnrollmentNetwork } from '../../server/enrollment/ports.ts'
+import { inProcess } from '../compose.ts'
 import { describeCertificate, nodePki } from './pki.ts'
 import { securityDirectory } from './security-directory.ts'
 
@@ -18,7 +19,7 @@ const network: EnrollmentNetwork = {
   connect: (ca, log, own) => {
     const identity = own && identityOf(new X509Certificate(own.cert))
     const material = { ca, own: own && identity && { chain: own.cert, key: own.key, identity } }
-    return createGrpcClient({ log, security: { material: () => material, allowsPlainText: () => false } })
+    return createGrpcClient({ log, inProcess, security: { material: () => material, allowsPlainText: () => false } })
   },
   fetchChain: async (address, signal) => (await fetchChain(address, signal)).map(describeCertificate),
   listenForProbe,

@@ -6,7 +6,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
 import { listenAdmin } from '../../drivers/http/http-admin.ts'
 import type { HttpServer } from '../../drivers/http/http-listen.ts'
-import { lane } from '../compose.ts'
+import { inProcess, lane } from '../compose.ts'
 import type { SecuredEnv } from './node-env.ts'
 
 /** Attempts to find a free pair for port 0. */
@@ -56,6 +56,7 @@ async function bindPair(
     ready: () => notReady() === undefined,
     httpPort: admin.port,
     lane,
+    inProcess: env.sharesProcess === true ? inProcess : undefined,
   })
   try {
     bind(server)

@@ -13,7 +13,7 @@ export interface SecurityOptions extends Pick<SecuritySetup, 'config' | 'environ
   readonly sharesProcess?: boolean
 }
 
-export interface SecuredEnv extends NodeEnv {
+export interface SecuredEnv extends NodeEnv, Pick<SecurityOptions, 'sharesProcess'> {
   /** What the node's ports need, beyond the `security` of its services. */
   readonly transport?: Pick<OpenSecurity, 'server' | 'metricsToken' | 'adminHost' | 'close'>
 }
@@ -32,5 +32,10 @@ export async function createSecuredEnv(setup: SecuritySetup & SecurityOptions): 
   const env = await createNodeEnv({ role, fields, tasks, clientSecurity: security.client })
   env.metrics.onScrape(() => securitySamples(security.node))
   const audit = countingDenials(security.node.audit, env.metrics)
-  return { ...env, security: { ...security.node, audit }, transport: security }
+  return {
+    ...env,
+    security: { ...security.node, audit },
+    transport: security,
+    sharesProcess: setup.sharesProcess === true,
+  }
 }

@@ -11,7 +11,7 @@ import { StoreError } from '../../../src/model/errors.ts'
 import type { Credentials, SecurityMode } from '../../../src/model/access/security.ts'
 import type { BulkCodec, CallContext, Duplex, Method, NetClient } from '../../../src/ports/net.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
-import { bytesMethod } from '../grpc/kit.ts'
+import { bytesMethod, type Route } from '../grpc/kit.ts'
 
 export const ways = ['unary', 'bare', 'lane', 'frequent'] as const
 export type Way = (typeof ways)[number]
@@ -133,11 +133,22 @@ export function closedSocket(socket: Socket): Promise<void> {
 /** Closes everything that it has made in `stop`. */
 export class Network {
   readonly #closers: (() => unknown)[] = []
+  readonly #route: Route
+
+  constructor(route: Route = {}) {
+    this.#route = route
+  }
 
   /** Echoes on every way. A call with the secret `good`, and a stream that starts with `login`, is authenticated. */
   async serve(options: Partial<GrpcServerOptions> = {}, address = '127.0.0.1:0'): Promise<TestServer> {
     const windows = new WindowPool()
-    const server = createGrpcServer({ log: silentLog, metrics: createTextMetrics(), windows, ...options })
+    const server = createGrpcServer({
+      log: silentLog,
+      metrics: createTextMetrics(),
+      windows,
+      ...this.#route,
+      ...options,
+    })
     const calls: CallContext[] = []
     const check = (bytes: Uint8Array, { tls, credentials }: CallContext): void => {
       const isLogin = Buffer.from(bytes.subarray(0, 5)).toString() === 'login'
@@ -167,7 +178,7 @@ export class Network {
   /** Without `material`, the client speaks plain text. */
   client(material?: TlsMaterial, { credentials, allowsPlainText = false, ...options }: ClientTraits = {}): NetClient {
     const security = material && { material: () => material, allowsPlainText: () => allowsPlainText, credentials }
-    const client = createGrpcClient({ log: silentLog, windows: new WindowPool(), security, ...options })
+    const client = createGrpcClient({ log: silentLog, windows: new WindowPool(), ...this.#route, security, ...options })
     this.onStop(() => client.close())
     return client
   }

@@ -10,14 +10,18 @@ import type { TlsMaterial } from '../../../src/drivers/tls/types.ts'
 import { splitAddress } from '../../../src/model/address.ts'
 import type { Duplex } from '../../../src/ports/net.ts'
 import { expired, type TestAuthority, testAuthority } from '../../support/certificates.ts'
-import { bulkMethod, until } from '../grpc/kit.ts'
-import { echo, failureOf, hold, methodOf, Network, TestSecurity, ways } from './kit.ts'
+import { bulkMethod, type Route, until } from '../grpc/kit.ts'
+import { echo, failureOf, hold, methodOf, Network, TestSecurity, type Way, ways } from './kit.ts'
 
 const key = { accessKeyId: 'HFKEY', secretAccessKey: 'good' }
 const tomorrow = { notBeforeMs: Date.now() + 86_400_000, notAfterMs: Date.now() + 2 * 86_400_000 }
 
-describe('TLS in the network drivers', () => {
-  const network = new Network()
+describe('TLS in the network drivers', () => tlsContract({}, ways))
+describe('the rules of TLS within one process', () => tlsContract({ inProcess: new Map() }, ['unary', 'frequent']))
+
+function tlsContract(route: Route, tested: readonly Way[]): void {
+  const network = new Network(route)
+  const isTcp = Object.keys(route).length === 0
   let ca: TestAuthority
   let foreign: TestAuthority
   let meta: TlsMaterial
@@ -61,7 +65,7 @@ describe('TLS in the network drivers', () => {
     }
   }
 
-  for (const way of ways) {
+  for (const way of tested) {
     describe(`${way} calls`, () => {
       const method = methodOf(way)
 
@@ -168,6 +172,8 @@ describe('TLS in the network drivers', () => {
         )
       })
 
+      if (!isTcp) return
+
       it('never fall back to plain text unless that is allowed (security rule 6)', async () => {
         const { address, calls } = await network.serve()
         const clients = [network.client(ca.trust), network.client(meta, { allowsPlainText: true, credentials: key })]
@@ -243,53 +249,6 @@ describe('TLS in the network drivers', () => {
     }
   })
 
-  it('does not count a trusted certificate of another cluster as a node', async () => {
-    const other = await testAuthority('other')
-    const { cert, key: privateKey } = await other.issue('meta', 'm1')
-    const server = await network.serve({ security: new TestSecurity({ ...meta, ca: ca.ca + other.ca }) })
-    const secure = credentials.createSsl(Buffer.from(ca.ca), Buffer.from(privateKey), Buffer.from(cert))
-    assert.equal(await foreignCall(server.address, secure, methodOf('unary').path), null)
-    assert.deepEqual(
-      server.calls.map(({ tls }) => [tls !== undefined, tls?.node]),
-      [[true, undefined]],
-    )
-  })
-
-  function foreignCall(address: string, security: ReturnType<typeof credentials.createSsl>, path: string) {
-    const client = new Client(address.replace('127.0.0.1', 'localhost'), security, { 'grpc.enable_http_proxy': 0 })
-    network.onStop(() => client.close())
-    const same = (bytes: Buffer): Buffer => bytes
-    return new Promise<ServiceError | null>((resolve) =>
-      client.makeUnaryRequest(path, same, same, Buffer.alloc(0), resolve),
-    )
-  }
-
-  it('serves health to any gRPC library over TLS, and tells one without TLS why not', async () => {
-    const { address } = await network.serve({ security: new TestSecurity(meta) })
-    const check = '/grpc.health.v1.Health/Check'
-    assert.equal(await foreignCall(address, credentials.createSsl(Buffer.from(ca.ca)), check), null)
-    const refusal = await foreignCall(address, credentials.createInsecure(), check)
-    assert.equal(refusal?.code, 16)
-    assert.match(refusal.details, /requires TLS/)
-  })
-
-  it('speaks only TLS 1.3, at both ends', async () => {
-    const { address } = await network.serve({ security: new TestSecurity(meta) })
-    const old = network.own(connectTls({ ...splitAddress(address), ca: ca.ca, maxVersion: 'TLSv1.2' }))
-    const refusal = await new Promise((resolve) => old.once('error', resolve).once('secureConnect', resolve))
-    assert.match(String(refusal), /protocol version/)
-    const oldServer = await listen(createTlsServer({ ...(await ca.issue('meta', 'm1')), maxVersion: 'TLSv1.2' }))
-    const error = await failureOf(echo(network.client(meta, { allowsPlainText: true }), oldServer, methodOf('bare')))
-    assert.equal(error.code, 'TLS_FAILED')
-    assert.match(error.message, /TLS 1\.3/)
-  })
-
-  it('carries bulk data over gRPC to a node without the lane', async () => {
-    const { address } = await network.serve({ security: new TestSecurity(meta), lane: false })
-    const bytes = randomBytes(100_000)
-    assert.ok(bytes.equals(await echo(network.client(storage), address, methodOf('lane'), bytes)))
-  })
-
   it('closes a stream that is destroyed while it connects', async () => {
     const client = network.client(ca.trust)
     const address = await listen(createServer())
@@ -298,17 +257,6 @@ describe('TLS in the network drivers', () => {
       held.stream.destroy()
       assert.equal((await held.closed)?.code, 'CANCELLED')
     }
-  })
-
-  it('reads a TLS socket directly into given memory on this version of Node', async () => {
-    const address = await listen(
-      createTlsServer(await ca.issue('meta', 'm1'), (socket) => network.own(socket).pipe(socket)),
-    )
-    const socket = network.own(connectTls({ ...splitAddress(address), ca: ca.ca }))
-    await new Promise((resolve) => socket.once('secureConnect', resolve))
-    const memory = Buffer.alloc(5)
-    await new Promise((resolve) => readInto(socket, { next: () => memory, got: resolve, take: resolve }).end('hello'))
-    assert.equal(memory.toString(), 'hello')
   })
 
   it('delivers nothing on a paused lane, and everything in order afterwards', async () => {
@@ -361,7 +309,7 @@ describe('TLS in the network drivers', () => {
       stream.onMessage(() => stream.pause())
     })
     const stream = network.client(storage).open(address, sink)
-    stream.send(Buffer.alloc(8_000_000))
+    for (let i = 0; i < 16; i++) stream.send(Buffer.alloc(500_000))
     await until(() => (served?.traffic().receivedBytes ?? 0) > 0, 'the handler has paused')
     await echo(network.client(storage), address, methodOf('lane'), Buffer.alloc(8_000_000))
     assert.ok((served?.traffic().receivedBytes ?? 0) < 1_000_000)
@@ -444,4 +392,64 @@ describe('TLS in the network drivers', () => {
       while ((await all()).includes(false)) await new Promise((resolve) => setTimeout(resolve, 50))
     })
   })
-})
+
+  if (!isTcp) return
+
+  it('does not count a trusted certificate of another cluster as a node', async () => {
+    const other = await testAuthority('other')
+    const { cert, key: privateKey } = await other.issue('meta', 'm1')
+    const server = await network.serve({ security: new TestSecurity({ ...meta, ca: ca.ca + other.ca }) })
+    const secure = credentials.createSsl(Buffer.from(ca.ca), Buffer.from(privateKey), Buffer.from(cert))
+    assert.equal(await foreignCall(server.address, secure, methodOf('unary').path), null)
+    assert.deepEqual(
+      server.calls.map(({ tls }) => [tls !== undefined, tls?.node]),
+      [[true, undefined]],
+    )
+  })
+
+  function foreignCall(address: string, security: ReturnType<typeof credentials.createSsl>, path: string) {
+    const client = new Client(address.replace('127.0.0.1', 'localhost'), security, { 'grpc.enable_http_proxy': 0 })
+    network.onStop(() => client.close())
+    const same = (bytes: Buffer): Buffer => bytes
+    return new Promise<ServiceError | null>((resolve) =>
+      client.makeUnaryRequest(path, same, same, Buffer.alloc(0), resolve),
+    )
+  }
+
+  it('serves health to any gRPC library over TLS, and tells one without TLS why not', async () => {
+    const { address } = await network.serve({ security: new TestSecurity(meta) })
+    const check = '/grpc.health.v1.Health/Check'
+    assert.equal(await foreignCall(address, credentials.createSsl(Buffer.from(ca.ca)), check), null)
+    const refusal = await foreignCall(address, credentials.createInsecure(), check)
+    assert.equal(refusal?.code, 16)
+    assert.match(refusal.details, /requires TLS/)
+  })
+
+  it('speaks only TLS 1.3, at both ends', async () => {
+    const { address } = await network.serve({ security: new TestSecurity(meta) })
+    const old = network.own(connectTls({ ...splitAddress(address), ca: ca.ca, maxVersion: 'TLSv1.2' }))
+    const refusal = await new Promise((resolve) => old.once('error', resolve).once('secureConnect', resolve))
+    assert.match(String(refusal), /protocol version/)
+    const oldServer = await listen(createTlsServer({ ...(await ca.issue('meta', 'm1')), maxVersion: 'TLSv1.2' }))
+    const error = await failureOf(echo(network.client(meta, { allowsPlainText: true }), oldServer, methodOf('bare')))
+    assert.equal(error.code, 'TLS_FAILED')
+    assert.match(error.message, /TLS 1\.3/)
+  })
+
+  it('carries bulk data over gRPC to a node without the lane', async () => {
+    const { address } = await network.serve({ security: new TestSecurity(meta), lane: false })
+    const bytes = randomBytes(100_000)
+    assert.ok(bytes.equals(await echo(network.client(storage), address, methodOf('lane'), bytes)))
+  })
+
+  it('reads a TLS socket directly into given memory on this version of Node', async () => {
+    const address = await listen(
+      createTlsServer(await ca.issue('meta', 'm1'), (socket) => network.own(socket).pipe(socket)),
+    )
+    const socket = network.own(connectTls({ ...splitAddress(address), ca: ca.ca }))
+    await new Promise((resolve) => socket.once('secureConnect', resolve))
+    const memory = Buffer.alloc(5)
+    await new Promise((resolve) => readInto(socket, { next: () => memory, got: resolve, take: resolve }).end('hello'))
+    assert.equal(memory.toString(), 'hello')
+  })
+}

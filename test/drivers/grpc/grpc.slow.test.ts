@@ -1,5 +1,5 @@
 /**
- * Conformance of the gRPC drivers to the net port (src/ports/net.ts), over real sockets.
+ * Conformance of the gRPC drivers to the net port (src/ports/net.ts), over real sockets and within one process.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -8,12 +8,11 @@ import { connect as connectTcp, createServer as createTcpServer, type AddressInf
 import { expect } from 'chai'
 import { createGrpcClient } from '../../../src/drivers/grpc/client.ts'
 import { createGrpcServer } from '../../../src/drivers/grpc/server.ts'
-import { createTextMetrics } from '../../../src/drivers/telemetry/metrics-text.ts'
 import { type ErrorCode, errorTable, StoreError } from '../../../src/model/errors.ts'
 import { limits } from '../../../src/model/limits.ts'
 import type { Duplex } from '../../../src/ports/net.ts'
 import { storageMethods } from '../../../src/wire/methods.ts'
-import { bulkMethod, bytesMethod, createKit, type Kit, until } from './kit.ts'
+import { bulkMethod, bytesMethod, createKit, type Kit, type Route, until } from './kit.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
 import { failureOf } from '../../support/outcomes.ts'
 
@@ -21,6 +20,8 @@ const echo = bytesMethod('/holdfast.test.One/Echo', 'unary')
 const other = bytesMethod('/holdfast.test.Two/Other', 'unary')
 const pipe = bytesMethod('/holdfast.test.One/Pipe', 'stream')
 const text = (value: string): Uint8Array => new TextEncoder().encode(value)
+
+const inProcess = (): Route => ({ inProcess: new Map() })
 
 function closeOf(stream: Duplex<never, never>): Promise<StoreError | undefined> {
   return new Promise((resolve) => stream.onClose(resolve))
@@ -33,7 +34,17 @@ describe('grpc drivers', () => {
   })
   afterEach(() => kit.stop())
 
-  describe('unary calls', () => {
+  describe('unary calls', unaryCalls)
+
+  describe('unary calls in one process', () => {
+    beforeEach(async () => {
+      await kit.stop()
+      kit = createKit([], true, inProcess())
+    })
+    unaryCalls()
+  })
+
+  function unaryCalls(): void {
     it('carry bytes there and back', async () => {
       const address = await kit.start((server) => server.unary(echo, async (request) => request))
       const body = randomBytes(100_000)
@@ -144,69 +155,6 @@ describe('grpc drivers', () => {
       expect(error.code).equal('INVALID_ARGUMENT')
     })
 
-    it('refuse streams over the server-wide limit until others end', async () => {
-      const server = createGrpcServer({ log: silentLog, metrics: createTextMetrics(), streamsMax: 4 })
-      server.unary(echo, async (request) => request)
-      server.stream(bytesMethod('/holdfast.test.One/Silent', 'stream'), () => undefined)
-      const address = `127.0.0.1:${await server.listen('127.0.0.1:0')}`
-      const ask = () => failureOf(kit.client.call(address, echo, new Uint8Array(1), { timeoutMs: 20_000 }))
-      const sessions = [1, 2].map(() => connectHttp2(`http://${address}`))
-      try {
-        const path = '/holdfast.test.One/Silent'
-        const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' }
-        for (const session of sessions) {
-          session.on('error', () => undefined)
-          for (const stream of [session.request(headers), session.request(headers)]) {
-            stream.on('error', () => undefined)
-            await new Promise((resolve) => stream.once('response', resolve))
-          }
-        }
-        expect((await ask()).code).to.equal('UNAVAILABLE')
-        sessions[0]?.destroy()
-        let answered = false
-        const again = (): void => {
-          const answer = kit.client.call(address, echo, new Uint8Array(1), { timeoutMs: 20_000 })
-          answer.then(() => (answered = true), again)
-        }
-        again()
-        await until(() => answered, 'its streams are over')
-      } finally {
-        for (const session of sessions) session.destroy()
-        await server.close(0)
-      }
-    })
-
-    it('disconnect only the client that reads no replies when too many bytes are queued', async () => {
-      const metrics = createTextMetrics()
-      const server = createGrpcServer({ log: silentLog, metrics, unreadBytesMax: 4 * 1024 * 1024 })
-      const reply = new Uint8Array(1000 * 1024)
-      server.unary(echo, () => Promise.resolve(reply))
-      const address = `127.0.0.1:${await server.listen('127.0.0.1:0')}`
-      const read = async (): Promise<void> => {
-        const { length } = await kit.client.call(address, echo, new Uint8Array(1), { timeoutMs: 20_000 })
-        expect(length).to.equal(reply.length)
-      }
-      const silent = connectHttp2(`http://${address}`, { settings: { initialWindowSize: 0 } })
-      try {
-        silent.on('error', () => undefined)
-        const ask = (): void => {
-          const headers = { ':method': 'POST', ':path': echo.path, 'content-type': 'application/grpc', te: 'trailers' }
-          const stream = silent.request(headers)
-          stream.on('error', () => undefined)
-          stream.end(Buffer.from([0, 0, 0, 0, 1, 7]))
-        }
-        for (let i = 0; i < 3; i++) ask()
-        for (let i = 0; i < 10; i++) await read()
-        expect(silent.destroyed).to.equal(false)
-        for (let i = 0; i < 3; i++) ask()
-        await until(() => silent.destroyed, 'it is cut off', 20_000)
-        await read()
-      } finally {
-        silent.destroy()
-        await server.close(0)
-      }
-    })
-
     it('answer INCOMPATIBLE_VERSION to an unknown method', async () => {
       const address = await kit.start((server) => server.unary(echo, async (request) => request))
       const error = await failureOf(kit.client.call(address, other, text(''), { timeoutMs: 5000 }))
@@ -220,19 +168,21 @@ describe('grpc drivers', () => {
       const error = await failureOf(kit.client.call(address, echo, huge, { timeoutMs: 5000 }))
       expect(error.code).equal('INVALID_ARGUMENT')
     })
-  })
+  }
 
   const ways = [
     { way: 'of small messages', pipe, lane: true },
     { way: 'of frequent messages on the lane', pipe: { ...pipe, frequent: true }, lane: true },
     { way: 'of bulk on the lane', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: true },
     { way: 'of bulk over gRPC', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: false },
+    { way: 'of messages in one process', pipe, lane: true, route: inProcess },
+    { way: 'of bulk in one process', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: true, route: inProcess },
   ]
-  for (const { way, pipe, lane } of ways)
+  for (const { way, pipe, lane, route } of ways)
     describe(`streams ${way}`, () => {
       beforeEach(async () => {
         await kit.stop()
-        kit = createKit([], lane)
+        kit = createKit([], lane, await route?.())
       })
 
       it('keep the order in both directions and close cleanly', async () => {

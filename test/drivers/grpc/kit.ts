@@ -1,7 +1,7 @@
 /** A server and a client of the real drivers on a free loopback port, torn down after each test. */
 
-import { createGrpcClient } from '../../../src/drivers/grpc/client.ts'
-import { createGrpcServer, type GrpcServer } from '../../../src/drivers/grpc/server.ts'
+import { createGrpcClient, type GrpcClientOptions } from '../../../src/drivers/grpc/client.ts'
+import { createGrpcServer, type GrpcServer, type GrpcServerOptions } from '../../../src/drivers/grpc/server.ts'
 import { createTextMetrics, type TextMetrics } from '../../../src/drivers/telemetry/metrics-text.ts'
 import { WindowPool } from '../../../src/drivers/grpc/windows.ts'
 import type { BulkCodec, Method, NetClient } from '../../../src/ports/net.ts'
@@ -47,13 +47,16 @@ export interface Kit {
   stop(): Promise<void>
 }
 
+/** Options of a server and its client that choose the path between them. */
+export type Route = Pick<GrpcServerOptions, 'inProcess' | 'security'> & Pick<GrpcClientOptions, 'security'>
+
 /** A fresh server and client. */
-export function createKit(bulkPaths: readonly string[] = [], lane = true): Kit {
+export function createKit(bulkPaths: readonly string[] = [], lane = true, route: Route = {}): Kit {
   const metrics = createTextMetrics()
   const serverWindows = new WindowPool()
   const clientWindows = new WindowPool()
-  const server = createGrpcServer({ log: silentLog, metrics, windows: serverWindows, bulkPaths, lane })
-  const client = createGrpcClient({ log: silentLog, windows: clientWindows, openMs: 2000, lane })
+  const server = createGrpcServer({ log: silentLog, metrics, windows: serverWindows, bulkPaths, lane, ...route })
+  const client = createGrpcClient({ log: silentLog, windows: clientWindows, openMs: 2000, lane, ...route })
   return {
     server,
     client,

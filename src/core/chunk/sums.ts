@@ -8,7 +8,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import { concatBytes, equalBytes } from '../../base/bytes.ts'
+import { allocateBytes, concatBytes, equalBytes } from '../../base/bytes.ts'
 import { blockCount, limits } from '../../model/limits.ts'
 
 /** XXH64 with seed 0 of `bytes`, written as 8 little-endian bytes into `out` at `at`. */
@@ -26,7 +26,7 @@ export function sumOf(sum: Sum, parts: readonly Uint8Array[]): Uint8Array {
 }
 
 export function putU64le(out: Uint8Array, at: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, `u64 out of the safe range: ${value}`)
+  assert(Number.isSafeInteger(value) && value >= 0, 'a u64 is in the safe range')
   let rest = value
   for (let i = 0; i < 8; i++) {
     out[at + i] = rest % 256
@@ -36,7 +36,8 @@ export function putU64le(out: Uint8Array, at: number, value: number): void {
 
 /** Root of a chunk of `length` bytes whose blocks have the sums `blockSums` (8 bytes each, in order). */
 export function chunkRoot(sum: Sum, length: number, blockSums: Uint8Array): Uint8Array {
-  const input = new Uint8Array(8 + blockSums.length)
+  // V8 keeps a short array in its heap, and must move it out for a native hash function.
+  const input = allocateBytes(8 + blockSums.length)
   putU64le(input, 0, length)
   input.set(blockSums, 8)
   return sumOf(sum, [input])

@@ -4,13 +4,14 @@
  */
 
 import { assert } from '../../base/assert.ts'
+import { allocateBytes, viewOf } from '../../base/bytes.ts'
 import { putU64le, type Sum, sumBytes } from '../chunk/sums.ts'
 
 export { type Sum as SumInto, sumBytes } from '../chunk/sums.ts'
 
 /** Computes an object's etag from its chunk roots, in order. Uses 8 bytes of memory per chunk. */
 export class EtagBuilder {
-  #bytes = new Uint8Array(8 * sumBytes)
+  #bytes = allocateBytes(8 * sumBytes)
   #length = sumBytes
   #size = 0
 
@@ -35,7 +36,7 @@ export class EtagBuilder {
   finish(sum: Sum): Uint8Array {
     putU64le(this.#bytes, 0, this.#size)
     const etag = new Uint8Array(sumBytes)
-    sum(this.#bytes.subarray(0, this.#length), etag, 0)
+    sum(viewOf(this.#bytes, 0, this.#length), etag, 0)
     return etag
   }
 }

@@ -1,20 +1,38 @@
-/** Overwrites a small file in the page cache. Even that can wait for a hung drive, so the thread pool does it. */
+/**
+ * Overwrites a small file in the page cache. Even that can wait for a hung drive, so the thread pool does it.
+ * Every put waits for these writes, and the callback API costs less than that of `FileHandle`.
+ */
 
+import { write } from 'node:fs'
 import { open } from 'node:fs/promises'
 import type { NoteFile } from '../../ports/files.ts'
 
 export async function openNoteFile(path: string): Promise<NoteFile> {
   const handle = await open(path, 'r+')
+  const { fd } = handle
+  let writes = 0
+  let closed: Promise<void> | undefined
+  let onIdle: (() => void) | undefined
+  const writeAll = (bytes: Uint8Array, offset: number, done: (error: Error | null) => void): void => {
+    if (closed !== undefined) return done(new Error(`write ${path}: the file is closed`))
+    write(fd, bytes, 0, bytes.length, offset, (error, count) => {
+      if (error === null && count < bytes.length) writeAll(bytes.subarray(count), offset + count, done)
+      else done(error)
+      if (--writes === 0) onIdle?.()
+    })
+    writes++
+  }
+  const close = async (): Promise<void> => {
+    // A queued write would otherwise reach the next file that gets this descriptor.
+    if (writes > 0) await new Promise<void>((resolve) => (onIdle = resolve))
+    await handle.close()
+  }
   return {
-    write: (bytes) =>
-      handle.write(bytes, 0, bytes.length, 0).then(
-        ({ bytesWritten }) => bytesWritten === bytes.length,
-        () => false,
+    write: (bytes) => new Promise((resolve) => writeAll(bytes, 0, (error) => resolve(error === null))),
+    writeAt: (bytes, offset) =>
+      new Promise((resolve, reject) =>
+        writeAll(bytes, offset, (error) => (error === null ? resolve() : reject(error))),
       ),
-    writeAt: async (bytes, offset) => {
-      let at = 0
-      while (at < bytes.length) at += (await handle.write(bytes, at, bytes.length - at, offset + at)).bytesWritten
-    },
-    close: () => handle.close(),
+    close: () => (closed ??= close()),
   }
 }

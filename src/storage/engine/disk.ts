@@ -325,7 +325,7 @@ export class Disk implements DiskEngine {
       const { clock } = this.#deps
       const startMs = clock.monotonicMs()
       try {
-        await log.append({ record: { kind: 'put', id, length, lease, ...result, frees }, freesSpace, ...item })
+        await log.append({ record: { kind: 'put', id, length, lease, frees, ...result }, freesSpace, ...item })
       } catch (error) {
         if (!isStoreError(error) || error.code !== 'NO_SPACE') throw error
         // Moves or another program took the space after the chunk was admitted.

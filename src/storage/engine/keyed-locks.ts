@@ -4,36 +4,26 @@
  */
 
 import { ChurnMap } from '../../base/churn-map.ts'
-import { Mutex } from '../../base/async/mutex.ts'
-
-interface Entry {
-  readonly mutex: Mutex
-  users: number
-}
 
 export class KeyedLocks {
-  readonly #entries = new ChurnMap<number, Entry>()
+  /** The callers that wait for each locked id, oldest first. */
+  readonly #waiting = new ChurnMap<number, (() => void)[]>()
 
   /** Runs `work` with all `ids` (distinct, ascending) locked. */
   async run<T>(ids: readonly number[], work: () => Promise<T>): Promise<T> {
-    const releases: (() => void)[] = []
+    for (const id of ids) {
+      const queue = this.#waiting.get(id)
+      if (queue === undefined) this.#waiting.set(id, [])
+      else await new Promise<void>((resolve) => queue.push(resolve))
+    }
     try {
-      for (const id of ids) releases.push(await this.#acquire(id))
       return await work()
     } finally {
-      for (const release of releases) release()
-    }
-  }
-
-  async #acquire(id: number): Promise<() => void> {
-    const entry = this.#entries.get(id) ?? { mutex: new Mutex(), users: 0 }
-    this.#entries.set(id, entry)
-    entry.users++
-    const release = await entry.mutex.acquire()
-    return () => {
-      release()
-      entry.users--
-      if (entry.users === 0) this.#entries.delete(id)
+      for (const id of ids) {
+        const next = this.#waiting.get(id)?.shift()
+        if (next === undefined) this.#waiting.delete(id)
+        else next()
+      }
     }
   }
 }

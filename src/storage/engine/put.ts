@@ -52,6 +52,7 @@ export interface StoreParts {
 
 export class SlotWriter implements ChunkWriter {
   readonly #request: PutRequest
+  readonly #sent: Readonly<Record<'blockSums' | 'root', Uint8Array | undefined>>
   readonly #slot: Slot
   readonly #parts: StoreParts
   readonly #payload: Uint8Array
@@ -64,11 +65,8 @@ export class SlotWriter implements ChunkWriter {
   constructor(request: PutRequest, slot: Slot, parts: StoreParts) {
     // Copy the checksums: they are views on a receive buffer.
     const { blockSums, root } = request
-    this.#request = {
-      ...request,
-      ...(blockSums === undefined ? {} : { blockSums: blockSums.slice() }),
-      ...(root === undefined ? {} : { root: root.slice() }),
-    }
+    this.#sent = { blockSums: blockSums && new Uint8Array(blockSums), root: root && new Uint8Array(root) }
+    this.#request = request
     this.#slot = slot
     this.#parts = parts
     const start = request.length > limits.inlineBytesMax ? sectorBytes : 0
@@ -142,7 +140,8 @@ export class SlotWriter implements ChunkWriter {
   }
 
   #check(): PutResult {
-    const { id, length, blockSums, root } = this.#request
+    const { id, length } = this.#request
+    const { blockSums, root } = this.#sent
     if (this.#received !== length) {
       const message = `put chunk ${formatChunkId(id)}: received ${this.#received} of ${length} bytes; send all bytes before committing`
       throw new StoreError('INVALID_ARGUMENT', message)

@@ -26,6 +26,16 @@ describe('a note file', () => {
     expect(await readFile(path, 'utf8')).to.equal('a..')
   })
 
+  it('closes only after the write in flight', async () => {
+    const path = join(directory, 'note')
+    await writeFile(path, '')
+    const note = await openNoteFile(path)
+    const ended: unknown[] = []
+    const written = note.write(new Uint8Array(8 << 20)).then((isWritten) => ended.push(isWritten))
+    await Promise.all([written, note.close().then(() => ended.push('closed'))])
+    expect(ended).to.deep.equal([true, 'closed'])
+  })
+
   it('writes at an offset', async () => {
     const path = join(directory, 'note')
     await writeFile(path, '...')

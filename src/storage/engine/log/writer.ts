@@ -46,6 +46,7 @@ const runBytesMax = 2 * 1024 * 1024
 const batchesAhead = 32
 /** Early writes pause for this long after another append displaced one, since the log is not idle. */
 const earlyPauseMs = 1000
+const reportBytes = 64 * 1024
 
 interface Pending extends EncodedItem {
   readonly resolve: (location: Location) => void
@@ -134,6 +135,8 @@ export class LogWriter {
   /** Early writes that may be in flight past the end of the log. */
   #early: EarlyWrites | undefined
   #earlyFromMs = 0
+  /** The live bytes at the last `batchApplied`. */
+  #reportedBytes = 0
 
   /** `active` holds the extent of `tail`; undefined when the next append starts a new extent. */
   constructor(parts: LogParts, active: HeldExtent | undefined, tail: Position, chain: Uint8Array) {
@@ -235,25 +238,23 @@ export class LogWriter {
   }
 
   #kickWrite(): void {
-    this.#writing ??= this.#writeAll().finally(() => {
-      this.#writing = undefined
-      if (this.#queue.length > 0 || this.#markWanted) this.#kickWrite()
-      else this.#watchIdle()
-    })
+    this.#writing ??= this.#writeAll()
   }
 
   async #writeAll(): Promise<void> {
     // Lets appends from the same event-loop iteration join one batch.
     await Promise.resolve()
     while (this.#queue.length > 0 || this.#markWanted) {
-      const { refusal } = this.#parts.gate
-      if (refusal !== undefined) return this.#rejectQueue(refusal)
+      const { gate } = this.#parts
       try {
-        await this.#writeBatch()
+        if (gate.refusal === undefined) await this.#writeBatch()
+        else this.#rejectQueue(gate.refusal)
       } catch (error) {
-        this.#failDisk('writing', error)
+        this.#rejectQueue(gate.stop('writing', error))
       }
     }
+    this.#writing = undefined
+    this.#watchIdle()
   }
 
   async #writeBatch(): Promise<void> {
@@ -442,9 +443,10 @@ export class LogWriter {
       assert(last !== undefined, 'there is a synced batch')
       checkpointer.applying()
       this.#afterBatch = []
+      let isBuffered: boolean
       try {
         if (gate.refusal !== undefined) throw gate.refusal
-        const isBuffered = this.#mayBuffer(batches, changes) && (await index.tryBuffer(changes, last.end))
+        isBuffered = this.#mayBuffer(batches, changes) && (await index.tryBuffer(changes, last.end))
         if (!isBuffered && (changes.length > 0 || index.buffered.bytes > 0))
           await index.apply([...changes, indexedChange(last.end, sum)])
       } catch (error) {
@@ -454,7 +456,7 @@ export class LogWriter {
         for (const resolve of this.#afterBatch) resolve()
         this.#afterBatch = undefined
       }
-      this.#account(batches)
+      this.#account(batches, isBuffered)
     }
   }
 
@@ -471,7 +473,7 @@ export class LogWriter {
     return batches.every(({ placed }) => placed.length > 0 && placed.every(addsChunk))
   }
 
-  #account(batches: readonly Batch[]): void {
+  #account(batches: readonly Batch[], isBuffered: boolean): void {
     const { ledger, checkpointer } = this.#parts
     const emptied: number[] = []
     let heads = 0
@@ -492,6 +494,10 @@ export class LogWriter {
       batch.extent.release()
       for (const { item, location } of batch.placed) item.resolve(location)
     }
+    // New chunks give compaction no work until their bytes add up. The closing watermark reports the rest.
+    const isMinor = isBuffered && emptied.length === 0 && ledger.totalLiveBytes < this.#reportedBytes + reportBytes
+    if (isMinor) return
+    this.#reportedBytes = ledger.totalLiveBytes
     ledger.batchApplied()
   }
 
@@ -506,10 +512,6 @@ export class LogWriter {
         this.#kickWrite()
       }
     })
-  }
-
-  #failDisk(doing: 'writing', error: unknown): void {
-    this.#rejectQueue(this.#parts.gate.stop(doing, error))
   }
 
   #rejectQueue(error: Error): void {

@@ -105,7 +105,7 @@ export class ChunkWrite implements WatchedWrite {
   readonly fields: PutFields
   /** Dropped once settled, because the write itself is kept for the manifest page. */
   #bytes: Uint8Array
-  readonly #options: Omit<ChunkWriteOptions, 'targets'>
+  readonly #options: ChunkWriteOptions
   readonly #startMs: number
   readonly #firstTargets: number
   readonly #acks: Ack[] = []
@@ -142,7 +142,8 @@ export class ChunkWrite implements WatchedWrite {
   /** True when a target ended without an answer: its stream may still read the bytes. */
   tainted = false
 
-  constructor(deps: WriteDeps, chunk: ChunkToWrite, { targets, ...options }: ChunkWriteOptions) {
+  constructor(deps: WriteDeps, chunk: ChunkToWrite, options: ChunkWriteOptions) {
+    const { targets, signal } = options
     this.#deps = deps
     this.#relay = deps.relay && new ChunkRelay(deps.relay)
     const { id, lease, bytes, root, blockSums, trace, capabilities } = chunk
@@ -160,7 +161,6 @@ export class ChunkWrite implements WatchedWrite {
     this.settled = new Promise((resolve) => {
       this.#resolveSettled = resolve
     })
-    const { signal } = options
     this.#stopListening = onAbort(signal, () => this.#fail(abortReason(signal)))
     deps.writes.began(this)
     if (signal.aborted) this.#fail(abortReason(signal))
@@ -233,7 +233,7 @@ export class ChunkWrite implements WatchedWrite {
     space.stored()
     this.#isMet = true
     this.#resolveMet()
-    this.#deps.writes.straggles(this)
+    if (this.#open.size + this.#searches > 0) this.#deps.writes.straggles(this)
   }
 
   /** True if an outstanding replica is on a disk that still answers. */

@@ -107,7 +107,9 @@ interface GuardedCall extends Call {
 }
 
 function uploadsOf(attempts: Attempts): Uploaded[] {
-  return [...attempts.values()].flatMap(({ upload }) => upload ?? [])
+  const uploads: Uploaded[] = []
+  for (const { upload } of attempts.values()) if (upload !== undefined) uploads.push(upload)
+  return uploads
 }
 
 /** True if the operation uses a field that needs cluster version 3. */
@@ -266,7 +268,7 @@ export class Commits {
     for (const [operation, attempt] of attempts as ReadonlyMap<PutOperation, Attempt>) {
       const { put } = operation
       const { body, secret } = attempt
-      const admit = (bytes: number): Promise<number> => this.#preflight.admit(operation, bytes, planned, call)
+      const admit = (bytes: number): number | Promise<number> => this.#preflight.admit(operation, bytes, planned, call)
       // A commit that is refused for lack of encryption cannot start over if one of its attempts got no answer.
       if (isEmpty(operation)) await admit(0)
       attempt.upload = isEmpty(operation)
@@ -336,16 +338,13 @@ export class Commits {
         release()
       }
     }
-    const send = async (): Promise<Answer> => {
-      if (guard === undefined) return sendAll(operations)
-      await guard(async (last) => (await sendAll([...operations, last])).objects)
+    const sendGuarded = async (): Promise<Answer> => {
+      await guard?.(async (last) => (await sendAll([...operations, last])).objects)
       return { objects: [], durable: 0, zones: [] }
     }
+    const send = guard === undefined ? () => sendAll(operations) : sendGuarded
     if (upload === undefined) return send()
-    return upload.retryFenced(
-      all.flatMap((one) => one.named),
-      send,
-    )
+    return await upload.retryFenced(all.length === 1 ? upload.named : all.flatMap((one) => one.named), send)
   }
 
   /** Returns the put if this commit can be shared: a single small, unconditional put. Tracing disables sharing. */

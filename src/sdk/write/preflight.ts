@@ -58,7 +58,7 @@ export class Preflight {
    * Returns the size that the put may reach. Called before its first byte is sent, and again whenever `bytes` exceeds
    * the last result. Rejects with the error that the commit would get.
    */
-  async admit(operation: PutOperation, bytes: number, planned: Planned, call: Call): Promise<number> {
+  admit(operation: PutOperation, bytes: number, planned: Planned, call: Call): number | Promise<number> {
     const { bucket } = operation.put
     const size = Math.max(bytes, announced(operation) ?? 0)
     // A stream cannot start over after its first chunk, so one that may be longer is always checked.
@@ -68,6 +68,11 @@ export class Preflight {
       this.#left.set(bucket, left - size)
       return size
     }
+    return this.#check(operation, size, planned, call)
+  }
+
+  async #check(operation: PutOperation, size: number, planned: Planned, call: Call): Promise<number> {
+    const { bucket } = operation.put
     const changes = planned.operations.map((one) => toChange(one, one === operation ? size : undefined, planned))
     const askedMs = this.#clock.monotonicMs()
     const { bytesLeft: more, stripeWidths } = await this.#ask(changes, call)

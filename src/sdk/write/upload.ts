@@ -79,7 +79,7 @@ export interface UploadOptions {
   readonly signal: AbortSignal
   readonly trace: Trace
   /** Preflight check before sending `bytes` in total. Returns the allowed size, or rejects if the commit would. */
-  readonly admit: (bytes: number) => Promise<number>
+  readonly admit: (bytes: number) => number | Promise<number>
   readonly cutter: StripeCutter | undefined
   /** Wraps each read from the body; see put-limiter.ts. */
   readonly sourced: <T>(chunk: Promise<T>) => Promise<T>
@@ -243,7 +243,8 @@ export class Upload {
       if (piece === undefined) break
       bytes += piece.bytes.length
       if (bytes > this.#admitted) {
-        this.#admitted = await withSignal(this.#options.admit(bytes), this.#scope.signal)
+        const admitted = this.#options.admit(bytes)
+        this.#admitted = typeof admitted === 'number' ? admitted : await withSignal(admitted, this.#scope.signal)
       }
       const isOnlyChunk = size === undefined ? bytes < this.#deps.chunkBytes : size <= piece.bytes.length
       if (!isOnlyChunk) await order.admit(this.#turn, this.#scope.signal)
@@ -251,9 +252,10 @@ export class Upload {
     }
     for (const one of cutter?.flush() ?? []) await this.#send(one, part)
     if (this.#staged > 0 && this.#page.length > 0) this.#stagePage()
-    await this.#staging
-    for (const write of this.#running) await withSignal(write.met, this.#scope.signal)
-    await this.#waitForStragglers()
+    if (this.#staged > 0) await this.#staging
+    // An abort rejects these.
+    for (const write of this.#running) await write.met
+    if (!this.isQuiet) await this.#waitForStragglers()
     throwIfAborted(this.#scope.signal)
     this.#isStored = true
   }
@@ -303,7 +305,7 @@ export class Upload {
       .then(() => {
         this.#stored += this.#source.isEncrypted ? plainLength(write.length) : write.length
         this.#turn.leftBytes = Math.max(0, this.#turn.leftBytes - write.length)
-        this.#reportProgress()
+        if (this.#options.onProgress !== undefined) this.#reportProgress()
       })
       .catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))
     write.settled
@@ -393,12 +395,11 @@ export class Upload {
    * Waits for stragglers so that the commit lists them and no repair is needed. The wait equals the upload's duration,
    * from 50 ms to two seconds, so a hung disk costs a small put only 50 ms. It ends early if the disks are silent.
    */
-  async #waitForStragglers(): Promise<void> {
-    if (this.#running.size === 0) return
+  #waitForStragglers(): Promise<void> {
     const { clock } = this.#deps.env
     const endMs = clock.monotonicMs() + Math.min(stragglerMs, clock.monotonicMs() - this.#startMs)
     // An abort ends the writes, and with them the wait.
-    await new Promise<void>((resolve) => {
+    return new Promise<void>((resolve) => {
       const check = (): void => {
         const leftMs = endMs - clock.monotonicMs()
         if (leftMs < 1 || ![...this.#running].some((write) => write.expectsAcks)) resolve()
@@ -446,7 +447,7 @@ export class Upload {
     if (failure !== undefined) this.#scope.abort(failure)
     // Detach from the caller's signal, so that a later abort does not cancel the stragglers.
     this.#scope.close()
-    await this.drain()
-    await this.#staging.catch(() => undefined) // reported where it was awaited
+    if (!this.isQuiet) await this.drain()
+    if (this.#staged > 0) await this.#staging.catch(() => undefined) // reported where it was awaited
   }
 }

@@ -88,8 +88,16 @@ export function putUtf8(out: Uint8Array, at: number, text: string): number {
   return textEncoder.encodeInto(text, at === 0 ? out : out.subarray(at)).written
 }
 
+function isShortAscii(bytes: Uint8Array): boolean {
+  const { length } = bytes
+  let at = 0
+  if (length <= shortText) while (at < length && (bytes[at] as number) <= 0x7f) at++
+  return at === length
+}
+
 /** Decodes UTF-8; undefined when it is invalid. Throws when the result is too long for a string. */
 export function fromUtf8(bytes: Uint8Array): string | undefined {
+  if (isShortAscii(bytes)) return String.fromCharCode.apply(undefined, bytes as unknown as number[])
   try {
     return textDecoder.decode(bytes)
   } catch (error) {

@@ -421,17 +421,20 @@ export type Sparse<Fields extends AnyFields> = { readonly [K in keyof Fields]?: 
 
 /** Optional fields: a bit mask of those that are present, then their values. At most 30, and only ever appended to. */
 export function sparse<Fields extends AnyFields>(fields: Fields): Schema<Sparse<Fields>> {
-  const entries = Object.entries(fields)
+  const names = Object.keys(fields)
+  const schemas = Object.values(fields)
   return {
     write: (writer, value) => {
-      writer.varint(entries.reduce((mask, [name], i) => (value[name] === undefined ? mask : mask | (1 << i)), 0))
-      for (const [name, schema] of entries) if (value[name] !== undefined) schema.write(writer, value[name])
+      let mask = 0
+      for (let i = 0; i < names.length; i++) if (value[names[i] as string] !== undefined) mask |= 1 << i
+      writer.varint(mask)
+      for (let i = 0; mask >> i > 0; i++) if (mask & (1 << i)) schemas[i]?.write(writer, value[names[i] as string])
     },
     read: (reader) => {
       const mask = reader.varint()
-      if (mask >= 1 << entries.length) throw new SchemaError('unknown optional field')
+      if (mask >= 1 << names.length) throw new SchemaError('unknown optional field')
       const value: Record<string, unknown> = {}
-      for (const [i, [name, schema]] of entries.entries()) if (mask & (1 << i)) value[name] = schema.read(reader)
+      for (let i = 0; mask >> i > 0; i++) if (mask & (1 << i)) value[names[i] as string] = schemas[i]?.read(reader)
       return value as Sparse<Fields>
     },
   }

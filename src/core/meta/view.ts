@@ -69,25 +69,38 @@ const hotMax = 4096
 /** Cache of decoded hot records. It outlives apply groups and belongs to exactly one state. */
 export class HotRecords {
   readonly #records = new Map<string, unknown>()
+  /** A repair touches thousands of these, which must not evict the other records. */
+  readonly #summaries = new Map<string, unknown>()
+
+  #mapOf(name: string): Map<string, unknown> {
+    return isChunkSummary(name) ? this.#summaries : this.#records
+  }
 
   get(name: string): unknown {
-    return this.#records.get(name)
+    return this.#mapOf(name).get(name)
   }
 
   set(name: string, record: unknown): void {
-    if (this.#records.size >= hotMax) this.#records.clear()
-    this.#records.set(name, record)
+    const records = this.#mapOf(name)
+    if (records.size >= hotMax) records.clear()
+    records.set(name, record)
   }
 
   /** Updates a cached record, or removes it if undefined. Records not yet read, such as new outcomes, are not added. */
   changed(name: string, record: unknown): void {
-    if (record === undefined) this.#records.delete(name)
-    else if (this.#records.has(name)) this.#records.set(name, record)
+    const records = this.#mapOf(name)
+    if (record === undefined) records.delete(name)
+    else if (records.has(name)) records.set(name, record)
   }
 }
 
-function isHot(key: Uint8Array): boolean {
-  return hotPrefixes[key[0] as number] === true
+/** The digests of spans (`$`) and the counts of placements (`#p`). Each new chunk with three replicas changes ten. */
+function isChunkSummary(name: string): boolean {
+  return name[0] === '$' || (name[0] === '#' && name[1] === 'p')
+}
+
+function isHot(name: string): boolean {
+  return hotPrefixes[name.charCodeAt(0)] === true || isChunkSummary(name)
 }
 
 /** The state as seen by one apply group. Create a new view for each group, so that its buffered writes stay bounded. */
@@ -113,7 +126,7 @@ export class StateView {
 
   /** The record under `key`, whose name is `name`. `absent` is returned and cached in place of a missing record. */
   get<T>(key: Uint8Array, name: string, schema: Schema<T>, absent?: T): T | undefined {
-    const hot = isHot(key)
+    const hot = isHot(name)
     if (hot) {
       const known = this.#hot.get(name)
       if (known !== undefined) return known as T
@@ -131,7 +144,7 @@ export class StateView {
     const bytes = value === undefined || schema === undefined ? undefined : encode(schema, value)
     this.#digest = chain(this.#digest, key, bytes)
     this.#written.set(name, bytes === undefined ? { type: 'del', key, name } : { type: 'put', key, name, value: bytes })
-    if (isHot(key)) this.#hot.changed(name, bytes === undefined ? undefined : value)
+    if (isHot(name)) this.#hot.changed(name, bytes === undefined ? undefined : value)
   }
 
   /** Ends an accepted entry. Takes ownership of `applied`. */
@@ -180,31 +193,11 @@ interface EntrySlot {
   written: boolean
 }
 
-/** Up to this many keys, a linear search is used instead of a map. */
-const scannedMax = 12
-
-/** The keys that an entry touched, in first-touch order. Most entries touch so few that a map would be slower. */
-class Slots {
-  readonly all: EntrySlot[] = []
-  #byName: Map<string, EntrySlot> | undefined
-
-  find(name: string): EntrySlot | undefined {
-    if (this.#byName !== undefined) return this.#byName.get(name)
-    for (const slot of this.all) if (slot.name === name) return slot
-    return undefined
-  }
-
-  add(slot: EntrySlot): void {
-    this.all.push(slot)
-    if (this.#byName !== undefined) this.#byName.set(slot.name, slot)
-    else if (this.all.length > scannedMax) this.#byName = new Map(this.all.map((one) => [one.name, one]))
-  }
-}
-
 /** The state as one entry sees it, and what the entry writes. */
 export class Transaction {
   readonly #view: StateView
-  readonly #slots = new Slots()
+  /** The keys that the entry has touched, in first-touch order. */
+  readonly #slots = new Map<string, EntrySlot>()
   readonly #effects: Effect[] = []
   /** Raft index and term of the entry. */
   readonly index: number
@@ -251,10 +244,10 @@ export class Transaction {
   }
 
   #get<T>(key: Uint8Array, name: string, schema: Schema<T>, absent?: T): T | undefined {
-    const slot = this.#slots.find(name)
+    const slot = this.#slots.get(name)
     if (slot !== undefined) return slot.value as T | undefined
     const value = this.#view.get(key, name, schema, absent)
-    this.#slots.add({ key, name, schema, value, written: false })
+    this.#slots.set(name, { key, name, schema, value, written: false })
     return value
   }
 
@@ -270,9 +263,9 @@ export class Transaction {
   #set(key: Uint8Array, schema: Schema<unknown> | undefined, value: unknown): void {
     const name = this.#nameOf(key)
     if (name === clusterName) this.#cluster = undefined
-    const slot = this.#slots.find(name)
+    const slot = this.#slots.get(name)
     if (slot === undefined) {
-      this.#slots.add({ key, name, schema, value, written: true })
+      this.#slots.set(name, { key, name, schema, value, written: true })
       return
     }
     slot.schema = schema
@@ -282,7 +275,7 @@ export class Transaction {
 
   /** True if one of the entry's writes passes the test. A delete has no schema. */
   hasWritten(test: (tx: Transaction, schema: Schema<unknown> | undefined, value: unknown) => boolean): boolean {
-    for (const slot of this.#slots.all) if (slot.written && test(this, slot.schema, slot.value)) return true
+    for (const slot of this.#slots.values()) if (slot.written && test(this, slot.schema, slot.value)) return true
     return false
   }
 
@@ -305,7 +298,7 @@ export class Transaction {
 
   /** Makes the entry's writes part of the view, once nothing can refuse it any more. */
   commit(): void {
-    for (const slot of this.#slots.all) if (slot.written) this.#view.write(slot)
+    for (const slot of this.#slots.values()) if (slot.written) this.#view.write(slot)
     this.#view.accept(this.#counters)
   }
 }

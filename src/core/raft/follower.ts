@@ -83,7 +83,16 @@ export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
 /** A follower applies this many committed entries without waiting for the next tick. */
 const applyBatchEntries = 32
 
-/** A follower batches committed entries for up to a tick unless a read needs them. Larger batches are cheaper. */
+/** While its log grows in every tick, a follower applies only this often. */
+const busyApplyTicks = 4
+
+export function tickApply(state: RaftState): void {
+  if (state.idleElapsed === 0 && ++state.busyTicks < busyApplyTicks) return
+  state.busyTicks = 0
+  state.applyDue = true
+}
+
+/** A follower batches committed entries unless a read needs them. Larger batches are cheaper. */
 export function mayApply(state: RaftState): boolean {
   const { log, role, applyDue, readsNeed } = state
   return role === 'leader' || applyDue || readsNeed > log.applied || log.commit - log.applied >= applyBatchEntries

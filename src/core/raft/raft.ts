@@ -9,7 +9,7 @@
 import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { campaign, leaderLost, hardStateSaved, tickElection } from './election.ts'
-import { acknowledge, retryReadIndex, flushFollower, mayApply, readThroughLeader } from './follower.ts'
+import { acknowledge, retryReadIndex, flushFollower, mayApply, readThroughLeader, tickApply } from './follower.ts'
 import { tickIdle, ticksUntilDue } from './idle.ts'
 import * as leading from './leader.ts'
 import type { RaftLog } from './log/log.ts'
@@ -159,7 +159,7 @@ export class Raft {
     tickIdle(state)
     if (state.role === 'leader') leading.tickLeader(state)
     else {
-      state.applyDue = true
+      tickApply(state)
       retryReadIndex(state)
       tickElection(state)
     }
@@ -172,7 +172,7 @@ export class Raft {
     tickIdle(state)
     if (state.role === 'leader') leading.tickHeartbeat(state)
     else {
-      state.applyDue = true
+      tickApply(state)
       state.sinceLeader++
     }
     state.check()

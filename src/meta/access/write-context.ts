@@ -16,12 +16,12 @@ export function attributeContext(attributes: WrittenAttributes, nowMs: number): 
   const { retention, legalHold, encryption } = attributes
   const [tags, acl] = [tagsFromWire(attributes.tags), aclFromWire(attributes.acl)]
   return {
-    ...(tags && tagContext('Request', tags)),
-    ...(acl && aclContext(acl)),
-    ...(retention?.mode ? retentionContext(retention.untilMs ?? 0, nowMs) : {}),
     's3:object-lock-mode': retention?.mode || undefined,
     's3:object-lock-legal-hold': legalHold || undefined,
     's3:x-amz-server-side-encryption': encryption?.kind === 'cluster' ? 'AES256' : undefined,
     's3:x-amz-server-side-encryption-customer-algorithm': encryption?.kind === 'customer' ? 'AES256' : undefined,
+    ...(tags && tagContext('Request', tags)),
+    ...(acl && aclContext(acl)),
+    ...(retention?.mode ? retentionContext(retention.untilMs ?? 0, nowMs) : {}),
   }
 }

@@ -301,18 +301,18 @@ class RaftHost implements RaftReplicator {
       this.#fatal(error)
       return
     }
-    this.#schedule()
+    this.#schedule(this.#waiters.size <= 1)
   }
 
   /**
    * Pumps once at the end of this event-loop iteration, so that concurrent requests share one append and one message
-   * per peer. A lone caller is pumped at once: it has nothing to batch with, and waiting would cost it an iteration.
+   * per peer. A lone caller, or a message for at most one, is pumped at once: waiting would cost an iteration.
    */
-  #schedule(): void {
+  #schedule(isAlone = this.#waiters.size === 1): void {
     if (this.#pumpQueued) return
     this.#pumpQueued = true
     const { clock } = this.#env
-    if (clock.turn !== undefined && this.#waiters.size !== 1) return clock.turn(this.#onTurn)
+    if (clock.turn !== undefined && !isAlone) return clock.turn(this.#onTurn)
     Promise.resolve()
       .then(this.#onTurn)
       .catch((error: unknown) => this.#fatal(error))

@@ -275,10 +275,11 @@ class Machine implements MetaMachine {
     return this.#pending.getSync(key)
   }
 
-  async apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]> {
+  apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]> {
     return this.#exclusive(async () => {
       const { pending, hot } = this.#opened
-      await pending.waitForCapacity()
+      pending.check()
+      while (pending.isFull) await pending.flushed()
       const view = new StateView(pending, this.#applied, hot)
       const access = this.points.access()
       const replies: Applied[] = []

@@ -119,10 +119,9 @@ export class WriteBackBuffer implements StateReader {
     if (this.#failure !== undefined) throw this.#failure.error
   }
 
-  /** Resolves when there is room for another group. Rejects when nothing can be written any more. */
-  async waitForCapacity(): Promise<void> {
-    this.check()
-    while (this.#filling.bytes + (this.#writing?.bytes ?? 0) > pendingBytesMax) await this.flushed()
+  /** True if the next group must wait for a flush. */
+  get isFull(): boolean {
+    return this.#filling.bytes + (this.#writing?.bytes ?? 0) > pendingBytesMax
   }
 
   /** Takes the writes of an apply group that ends with `index`. */

@@ -119,13 +119,13 @@ function newChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake): Chunk
     length: chunk.length,
     root: chunk.root,
     copies,
-    ...(copies < intake.copies && { requested: intake.copies }),
     references: intake.pin ? 0 : 1,
     pinned: intake.pin,
     commitId: intake.commitId,
     committedMs: tx.nowMs,
     garbageMs: 0,
     replicas,
+    ...(copies < intake.copies && { requested: intake.copies }),
   }
 }
 

@@ -100,9 +100,9 @@ export function putChunk(
   const waiting = !referenced && replicas.some((replica) => replica.state !== 'deleting')
   const after: ChunkRecord = {
     ...next,
-    ...(next.awaitsRefill === true && replicas.length > 0 && { awaitsRefill: undefined }),
     replicas,
     garbageMs: referenced ? 0 : next.garbageMs === 0 ? sinceMs : next.garbageMs,
+    ...(next.awaitsRefill === true && replicas.length > 0 && { awaitsRefill: undefined }),
   }
   tx.put(keys.chunk(id), chunkRecord, after)
   if (before === undefined) tx.count({ chunks: tx.counters.chunks + 1 })
@@ -112,7 +112,7 @@ export function putChunk(
   updateGarbageIndex(tx, id, before, waiting ? after.garbageMs : undefined)
   if (before?.awaitsRefill === true && after.awaitsRefill !== true) endRefill(tx, before)
   chunkChanged(tx, id, before, after)
-  tx.effect({ kind: 'chunk', chunk: id })
+  tx.effect({ kind: 'chunk', chunk: id, created: before === undefined ? after : undefined })
   if (waiting && after.garbageMs !== before?.garbageMs)
     tx.effect({ kind: 'garbage', chunk: id, sinceMs: after.garbageMs })
 }

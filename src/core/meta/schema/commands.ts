@@ -44,7 +44,7 @@ import { gatewayCommands } from './gateway-records.ts'
 import { lifecycleCommands } from './lifecycle-commands.ts'
 import { objectCommands, operationOptions } from './object-commands.ts'
 import { pairingCommands, type StoredPairing } from './pairing-records.ts'
-import { hexId, root, serviceLevel, userMetadata, machineReport, processMachine } from './records.ts'
+import { type ChunkRecord, hexId, root, serviceLevel, userMetadata, machineReport, processMachine } from './records.ts'
 import { uploadCommands } from './upload-records.ts'
 import { usageCommands } from '../usage/schema.ts'
 import { timeCommands } from '../time/schema.ts'
@@ -497,7 +497,7 @@ export type Reply = Accepted | Refusal
  * costs time but never safety.
  */
 export type Effect =
-  | { readonly kind: 'chunk'; readonly chunk: ChunkId }
+  | { readonly kind: 'chunk'; readonly chunk: ChunkId; readonly created?: ChunkRecord | undefined }
   | { readonly kind: 'garbage'; readonly chunk: ChunkId; readonly sinceMs: number }
   | { readonly kind: 'trash'; readonly manifest: string; readonly sinceMs: number }
   | { readonly kind: 'lease'; readonly lease: number; readonly open: boolean; readonly expiresMs: number }

@@ -8,7 +8,8 @@
  */
 
 import { type StripeHealth, stripeHealth } from '../../../core/erasure/stripe-health.ts'
-import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
+import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { classify, type CountedCopy, type RepairNeed } from '../../../core/repair/class.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import { type RepairClass, repairClasses } from '../../../model/states.ts'
@@ -32,6 +33,14 @@ export function redundancyOf(topology: Topology, facts: ChunkFacts): Redundancy 
   if (valid.need === 'none' || valid.need === 'surplus') return valid
   const need = needDuringChecks(topology, facts, valid)
   return need === valid.need ? valid : { ...valid, need }
+}
+
+/** True for a replicated chunk in use whose replicas are all current, enough and well placed. */
+export function isComplete(topology: Topology, record: ChunkRecord): boolean {
+  const { copies: wanted, replicas, stripe } = record
+  if (stripe !== undefined || wanted === 0 || !isReferenced(record)) return false
+  const { need, counted } = byValidReplicas(topology, { wanted, replicas })
+  return need === 'none' && counted.length === replicas.length
 }
 
 /** A chunk that would lack a replica even after the checks gets the class that it would have then. */

@@ -27,7 +27,7 @@ import type { Plan, PlannerParts } from './plan.ts'
 import { coarse, kindOf, Planner } from './planner.ts'
 import { Salvage } from './salvage.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
-import { type Redundancy, redundancyOf } from './redundancy.ts'
+import { isComplete, type Redundancy, redundancyOf } from './redundancy.ts'
 import { type CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
 import { countSharing, StripeMembers } from './stripes/members.ts'
 import { summarize } from './stripes/summary.ts'
@@ -133,8 +133,9 @@ export class Repair {
     this.#deferredAlarm = new Alarm(context, () => this.#checkDeferred())
   }
 
-  /** The record of a chunk changed, or may have. */
-  changed(chunk: ChunkId): void {
+  /** The record of a chunk changed, or may have. A chunk that was `created` with all that it needs is not read again. */
+  changed(chunk: ChunkId, created?: ChunkRecord): void {
+    if (created && isComplete(this.#parts.topology, created)) return this.minReplication.saw(chunk, created.copies)
     if (this.#dirty.size >= dirtyMax) this.#dirtyOverflow = true
     else this.#dirty.add(chunk)
     this.#staleReads.changed(chunk)

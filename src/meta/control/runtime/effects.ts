@@ -60,7 +60,7 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
     case 'chunk':
       term.summaries.chunkChanged()
       own.survey.chunkChanged()
-      return term.repair.changed(effect.chunk)
+      return term.repair.changed(effect.chunk, effect.created)
     case 'garbage':
       return term.garbage.garbage(effect.sinceMs)
     case 'trash':

@@ -109,7 +109,7 @@ export class Objects {
   ): Promise<T> {
     const { traces, upload } = this.#deps
     const trace = traces.begin(name, subject)
-    return limited(upload.env.clock, callLimits, trace.doing, async (signal) => {
+    return await limited(upload.env.clock, callLimits, trace.doing, async (signal) => {
       try {
         return await work({ signal, trace })
       } catch (error) {
@@ -120,7 +120,7 @@ export class Objects {
     })
   }
 
-  async put(
+  put(
     bucket: string,
     key: string,
     body: Body,
@@ -154,7 +154,7 @@ export class Objects {
         digests,
         sourceIp,
       }
-      return this.#commitOne({ put }, call)
+      return await this.#commitOne({ put }, call)
     })
   }
 
@@ -245,11 +245,11 @@ export class Objects {
     return dataKeyOf(this.#deps.upload.env, stored, customerKey, `object ${quote(`${name.bucket}/${name.key}`)}`)
   }
 
-  async get(bucket: string, key: string, options: GetOptions & HeadOptions = {}): Promise<StoredVersion> {
+  get(bucket: string, key: string, options: GetOptions & HeadOptions = {}): Promise<StoredVersion> {
     return this.#within(options, 'get', { bucket, key }, (call) => this.#openVersion({ bucket, key }, options, call))
   }
 
-  async head(bucket: string, key: string, options: HeadOptions = {}): Promise<ObjectHead> {
+  head(bucket: string, key: string, options: HeadOptions = {}): Promise<ObjectHead> {
     return this.#within(options, 'head', { bucket, key }, async (call) => {
       const { versionId, customerKey } = options
       checkObjectName(bucket, key)

@@ -1,5 +1,6 @@
 /** What a front end tells the evaluator about a request: its resource and the values of its condition keys. */
 
+import { withLastResult } from '../../base/memo/last-result.ts'
 import { arnOf } from '../../model/replication/webhooks.ts'
 import { formatDate } from './dates.ts'
 import { policyClaims } from './vocabulary.ts'
@@ -118,7 +119,7 @@ export function contextOf({
     'aws:SourceIp': sourceIp,
     'aws:SecureTransport': String(isTls),
     's3:TlsVersion': tlsVersion,
-    'aws:CurrentTime': formatDate(nowMs),
+    'aws:CurrentTime': formatSecond(Math.floor(nowMs / 1000)),
     'aws:EpochTime': String(Math.floor(nowMs / 1000)),
   }
   if (groups !== undefined && groups.length > 0) context['aws:groups'] = groups
@@ -130,6 +131,8 @@ export function contextOf({
   }
   return context
 }
+
+const formatSecond = withLastResult((second: number) => formatDate(second * 1000))
 
 /** The keys that describe a retention which a request sets. */
 export function retentionContext(untilMs: number, nowMs: number): Context {

@@ -82,6 +82,11 @@ export function flushLeader(state: RaftState): void {
   log.release(slowestMatch(state))
 }
 
+/** True if the leader is a quorum by itself, so that a read at its commit index needs no round of heartbeats. */
+export function confirmsAlone({ transferee, log, firstOwnIndex, voters, id }: RaftState): boolean {
+  return transferee === '' && log.commit >= firstOwnIndex && hasQuorum(voters, (voter) => voter === id)
+}
+
 /** Starts a linearizable read on the leader. */
 export function readHere(state: RaftState, token: number): 'waiting' | 'not-leader' | 'overloaded' {
   const { reads, log, lease, limits } = state

@@ -219,6 +219,12 @@ export class Raft {
     return state.role === 'leader' ? leading.readHere(state, token) : readThroughLeader(state, token)
   }
 
+  /** True if a read that started now would be confirmed and applied already. That needs a single voter. */
+  get isCurrent(): boolean {
+    const state = this.#state
+    return state.role === 'leader' && state.log.applied >= state.log.commit && leading.confirmsAlone(state)
+  }
+
   /** Starts a membership change. It ends when a non-joint configuration at or after the returned index commits. */
   change(wanted: MemberChange): ChangeResult {
     const result = change(this.#state, wanted)

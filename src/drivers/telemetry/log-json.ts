@@ -4,6 +4,7 @@
  */
 
 import { fstatSync } from 'node:fs'
+import { withLastResult } from '../../base/memo/last-result.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
 import { BackgroundFile } from './background-file.ts'
 import { backlogMax, LogOutput } from './log-output.ts'
@@ -69,11 +70,33 @@ export function droppedLogLines(): number {
   return (stderr?.dropped ?? 0) + droppedRedirected
 }
 
+const isoSecond = withLastResult((second: number) => new Date(second * 1000).toISOString().slice(0, -4))
+
+function isoNow(): string {
+  const nowMs = Date.now()
+  return `${isoSecond(Math.floor(nowMs / 1000))}${String(nowMs % 1000).padStart(3, '0')}Z`
+}
+
+/** The JSON of `fields` without its braces, and with a comma before each member. */
+function membersOf(fields: LogFields): string {
+  const json = JSON.stringify(fields)
+  return json === '{}' ? '' : `,${json.slice(1, -1)}`
+}
+
 function create(threshold: number, fields: LogFields, write: (line: string) => void): Log {
-  function emit(level: LogLevel, event: string, more: LogFields | undefined): void {
+  const taken = ['time', 'level', 'event', ...Object.keys(fields)]
+  const areDistinct = new Set(taken).size === taken.length
+  let shared: string | undefined
+  function emit(level: LogLevel, event: string, more: LogFields = {}): void {
     if (logLevels.indexOf(level) < threshold) return
-    const own = { time: new Date().toISOString(), level, event }
-    // Spreads would take several times as long, which shows in an access log.
+    const time = isoNow()
+    if (areDistinct && !taken.some((name) => name in more)) {
+      // Merging the objects would take twice as long, which shows in an access log.
+      shared ??= membersOf(fields)
+      write(`{"time":"${time}","level":"${level}","event":${JSON.stringify(event)}${shared}${membersOf(more)}}\n`)
+      return
+    }
+    const own = { time, level, event }
     write(`${JSON.stringify(Object.assign({}, own, fields, more, own))}\n`)
   }
   return {
@@ -105,8 +128,10 @@ export function createJsonLog(options: JsonLogOptions): Log {
 }
 
 /** A pipe keeps a write of this size in one piece, so the lines of several processes do not mix. */
-const batchBytesMax = 4096
-const batchMs = 20
+const pipeBatchBytes = 4096
+/** Each write to a file wakes a thread. */
+const fileBatchBytes = 64 * 1024
+const batchMs = 100
 
 /** A log for an event per request, which writes several lines with one system call. `flush` it before the exit. */
 export function createBatchedLog(fields: LogFields): { readonly log: Log; flush(): void } {
@@ -118,7 +143,8 @@ export function createBatchedLog(fields: LogFields): { readonly log: Log; flush(
   }
   const log = create(0, fields, (line) => {
     const bytes = Buffer.byteLength(line)
-    if (batch.bytes + bytes > batchBytesMax) flush()
+    const isFile = background !== undefined || redirected.has(fields['by'])
+    if (batch.bytes + bytes > (isFile ? fileBatchBytes : pipeBatchBytes)) flush()
     if (batch.lines === 0) timer = timer?.refresh() ?? setTimeout(flush, batchMs).unref()
     batch.text += line
     batch.bytes += bytes

@@ -28,6 +28,7 @@ const headerKeys: readonly (readonly [string, string])[] = [
   ['s3:object-lock-mode', 'x-amz-object-lock-mode'],
   ['s3:object-lock-legal-hold', 'x-amz-object-lock-legal-hold'],
 ]
+const keyOfHeader: ReadonlyMap<string, string> = new Map(headerKeys.map(([key, header]) => [header, key]))
 
 const authTypes = { header: 'REST-HEADER', query: 'REST-QUERY-STRING', form: 'POST' } as const
 
@@ -53,13 +54,17 @@ export function requestContext(
     tlsVersion,
     nowMs,
   })
-  for (const [key, header] of headerKeys) if (headers[header] !== undefined) context[key] = headers[header]
+  for (const header in headers) {
+    const key = keyOfHeader.get(header)
+    if (key !== undefined && headers[header] !== undefined) context[key] = headers[header]
+  }
   const source = headers['x-amz-copy-source']
   if (source !== undefined) context['s3:x-amz-copy-source'] = plainSource(source)
   const tagging = headers['x-amz-tagging']
   if (tagging !== undefined)
     Object.assign(context, tagContext('Request', Object.fromEntries(new URLSearchParams(tagging))))
-  const untilMs = parseDate(headers['x-amz-object-lock-retain-until-date'] ?? '')
+  const until = headers['x-amz-object-lock-retain-until-date']
+  const untilMs = until === undefined ? Number.NaN : parseDate(until)
   if (!Number.isNaN(untilMs)) Object.assign(context, retentionContext(untilMs, nowMs))
   if (signature === undefined) return context
   context['s3:authType'] = authTypes[signature.place]

@@ -101,7 +101,7 @@ export class GatewayAccess {
     const { action, bucket: name = request.bucketName, key = request.key } = intent
     const isListing = action.startsWith('s3:ListBucket')
     const ofAction = isListing ? listingContext(request) : action === 's3:PutObject' && writeContext(request)
-    const context = merged(shared, { ...ofAction, ...intent.context })
+    const context = ofAction || intent.context ? merged(shared, { ...ofAction, ...intent.context }) : shared
     const aliases = requestAliases(request)
     const effect = aliases ? { ...intent.effect, aliases: { ...aliases, ...intent.effect?.aliases } } : intent.effect
     const asked = { action, resource: intent.resource ?? resourceOf(action, name, key), context, effect, sent: request }

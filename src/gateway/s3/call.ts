@@ -39,7 +39,7 @@ export interface Intent {
   /** The existing object, for its owner, ACL, tags and version id. */
   readonly object?: Pick<ObjectHead, 'owner' | 'acl' | 'tags' | 'versionId'> | undefined
   /** Condition keys that the server cannot take from the headers and the query. */
-  readonly context?: Context
+  readonly context?: Context | undefined
   readonly effect?: Effect | undefined
   /** Default: the bucket or the object, as the action requires. */
   readonly resource?: string

@@ -144,6 +144,8 @@ export interface Replicator {
    * index, once the cluster version is 2. Rejects like `propose`.
    */
   barrier(): Promise<void>
+  /** True if a barrier would have nothing to wait for: this node is the only voter, and has applied all commits. */
+  isCurrent?(): boolean
   /**
    * Adds the node at `address` as a learner and promotes it once it has caught up. A witness votes at once. Resolves
    * with true when the node votes, or false if it is still catching up after `waitMs`. Rejects with CONDITION_FAILED or

@@ -387,6 +387,8 @@ class RaftHost implements RaftReplicator {
     return Promise.reject(this.#notLeader())
   }
 
+  readonly isCurrent = (): boolean => !this.#config.witness && this.#serving()?.core.isCurrent === true
+
   barrier(): Promise<void> {
     const running = this.#serving()
     if (running === undefined) return Promise.reject(this.#notServing())

@@ -244,6 +244,9 @@ function readCalls(deps: HandlerDeps): ReadCalls {
     }),
     listBuckets: (_request, _ticket, caller) => bucketList(deps, caller),
     openObject: (request, _ticket, caller) => {
+      if (deps.control.isLoaded && deps.replicator.isCurrent?.() === true) {
+        return openObject(view, deps.control, request, deps.env.hasher)
+      }
       const barrier = linearizable(deps, caller)
       const read = async (): Promise<holdfast.v1.OpenObjectReply.$Properties> =>
         openObject(view, deps.control.isLoaded ? deps.control : await disksOf(deps, caller), request, deps.env.hasher)

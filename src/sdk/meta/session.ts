@@ -177,7 +177,7 @@ export class MetaClient implements MetaCaller {
     let tls: TlsFailures | undefined
     const abortError = (): StoreError =>
       this.#abortError(kind, options.signal, last, unknown, clock.monotonicMs() - startMs)
-    await this.checked(options.signal)
+    if (this.#key !== undefined || this.#pin.checked() !== undefined) await this.checked(options.signal)
     for (let attempt = 1; ; attempt++) {
       if (options.signal.aborted) throw abortError()
       const refusal = this.#pin.refusal()

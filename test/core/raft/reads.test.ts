@@ -21,6 +21,21 @@ function unanswered(): { readonly net: TestNetwork; readonly asked: () => number
 }
 
 describe('raft read index', () => {
+  it('only a sole voter that leads and has applied its commits is current without a barrier', () => {
+    const several = TestNetwork.of(three)
+    several.elect('a')
+    expect(three.map((id) => several.node(id).raft.isCurrent)).to.deep.equal([false, false, false])
+
+    const { raft } = TestNetwork.of(['a']).elect('a')
+    expect(raft.isCurrent).to.equal(true)
+    raft.propose(new Uint8Array(1))
+    raft.appendDone(raft.ready()?.append?.seq ?? 0)
+    const last = raft.ready()?.apply?.last ?? 0
+    expect(raft.isCurrent, 'committed but not applied').to.equal(false)
+    raft.applyDone(last)
+    expect(raft.isCurrent).to.equal(true)
+  })
+
   it('a batch of reads is confirmed by one round of heartbeats at the commit index', () => {
     const net = TestNetwork.of(three)
     const leader = net.elect('a')

@@ -305,3 +305,13 @@ describe('the signature of a POST form', () => {
     expect(formVerdict({ key: 'a' })).to.equal('anonymous')
   })
 })
+
+describe('the HMAC of SigV4', () => {
+  it('equals that of node:crypto for changing keys, and for texts around the size of its buffer', () => {
+    for (let length = 0; length < 520; length++) {
+      const key = signer.key(`secret ${length % 3 === 0}`, '20130524/us-east-1/s3/aws4_request')
+      const text = `${'x'.repeat(length)}\u20ac`
+      expect(signer.signV4(key, text)).to.equal(hashing.createHmac('sha256', key).update(text).digest('hex'))
+    }
+  })
+})

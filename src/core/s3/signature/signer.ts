@@ -16,8 +16,8 @@ export interface RunningHash {
 /** The part of node:crypto that signatures need. */
 export interface Hashing {
   createHash(algorithm: 'sha256'): RunningHash
-  /** Reads `text` as UTF-8. It needs no object that the garbage collector must finalize. */
-  hash?(algorithm: 'sha256', text: string): string
+  /** Reads text as UTF-8. It needs no object that the garbage collector must finalize. */
+  hash?(algorithm: 'sha256', data: string | Uint8Array, encoding?: 'hex' | 'binary'): string
   createHmac(algorithm: 'sha256' | 'sha1', key: Uint8Array | string): RunningHash
   timingSafeEqual(a: Uint8Array, b: Uint8Array): boolean
 }
@@ -28,11 +28,21 @@ export const emptySha256 = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495
 const keysMax = 32_768
 /** The client chooses the region in the scope. */
 const nameLengthMax = 256
+const blockBytes = 64
+const hashBytes = 32
+/** Enough for the string to sign of a request or a chunk. */
+const shortTextBytes = 512
+const encoder = new TextEncoder()
 
 export class Signer {
   readonly hashing: Hashing
   /** By scope and secret. Deriving a key takes four HMACs, and a client uses it for a day. */
   readonly #keys = new Map<string, Uint8Array>()
+  /** The inputs of an HMAC's two hashes: the padded key, and then the text or the first hash. */
+  readonly #inner = new Uint8Array(blockBytes + shortTextBytes)
+  readonly #outer = new Uint8Array(blockBytes + hashBytes)
+  readonly #text = this.#inner.subarray(blockBytes)
+  #paddedKey: Uint8Array | undefined
 
   constructor(hashing: Hashing) {
     this.hashing = hashing
@@ -56,8 +66,26 @@ export class Signer {
     return this.hashing.createHash('sha256').update(text, encoding).digest('hex')
   }
 
+  /** RFC 2104, with a result of `key`. Two one-shot hashes cost less than creating and collecting an Hmac object. */
   signV4(key: Uint8Array, text: string): string {
-    return this.hashing.createHmac('sha256', key).update(text, 'utf8').digest('hex')
+    const { hashing } = this
+    const { read, written } = encoder.encodeInto(text, this.#text)
+    if (hashing.hash === undefined || read < text.length) {
+      return hashing.createHmac('sha256', key).update(text, 'utf8').digest('hex')
+    }
+    if (key !== this.#paddedKey) this.#pad(key)
+    const first = hashing.hash('sha256', this.#inner.subarray(0, blockBytes + written), 'binary')
+    for (let at = 0; at < hashBytes; at++) this.#outer[blockBytes + at] = first.charCodeAt(at)
+    return hashing.hash('sha256', this.#outer)
+  }
+
+  #pad(key: Uint8Array): void {
+    this.#paddedKey = key
+    for (let at = 0; at < blockBytes; at++) {
+      const byte = at < key.length ? (key[at] as number) : 0
+      this.#inner[at] = byte ^ 0x36
+      this.#outer[at] = byte ^ 0x5c
+    }
   }
 
   signV2(secret: string, text: string, encoding: TextEncoding): string {

@@ -1,5 +1,6 @@
 /** The time formats of signatures, and the checks of a signature's age. */
 
+import { withLastResult } from '../../../base/memo/last-result.ts'
 import { formatDate, parseDate } from '../../auth/dates.ts'
 import { S3Error } from '../errors.ts'
 
@@ -42,9 +43,13 @@ export function parseHttpDate(text: string): number {
   return parseDate(`${at[3]}-${month}-${at[1]?.padStart(2, '0')}T${at[4]}${zone}`)
 }
 
+const parseRequestTime = withLastResult((text: string) =>
+  text.length === 16 ? parseAmzDate(text) : parseHttpDate(text),
+)
+
 /** The time of a request that is signed in its header. Throws AccessDenied or RequestTimeTooSkewed. */
 export function checkedRequestTime(text: string | undefined, nowMs: number): number {
-  const timeMs = text?.length === 16 ? parseAmzDate(text) : parseHttpDate(text ?? '')
+  const timeMs = parseRequestTime(text ?? '')
   if (!(timeMs >= 0)) throw new S3Error('AccessDenied', 'AWS authentication requires a valid Date or x-amz-date header')
   if (Math.abs(timeMs - nowMs) <= skewMsMax) return timeMs
   const message = 'The difference between the request time and the current time is too large.'

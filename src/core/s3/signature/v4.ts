@@ -4,6 +4,7 @@
  * Invariant: the host and every `x-amz-*` header of an accepted request are signed.
  */
 
+import { withLastResult } from '../../../base/memo/last-result.ts'
 import { S3Error, type S3ErrorCode } from '../errors.ts'
 import type { ChunkVerifier } from '../request/aws-chunked.ts'
 import { unsignedPayload } from '../request/body-plan.ts'
@@ -45,8 +46,10 @@ export function parseCredential(text: string, amzDate: string, code: S3ErrorCode
   return { accessKeyId: match[1] as string, scope: match[2] as string }
 }
 
+const namesOf = withLastResult((signedHeaders: string): readonly string[] => signedHeaders.split(';'))
+
 function canonicalHeaders({ headers }: RequestHead, signedHeaders: string): string {
-  const names = signedHeaders.split(';')
+  const names = namesOf(signedHeaders)
   let unsigned = names.includes('host') ? undefined : 'host'
   for (const name in headers) {
     // The payload hash is signed in a line of its own.
@@ -141,7 +144,13 @@ function payloadHashOf({ headers }: RequestHead): string {
   throw new S3Error('InvalidRequest', 'Missing required header for this request: x-amz-content-sha256')
 }
 
-export function headerClaimV4(head: RequestHead, authorization: string, nowMs: number): Claim {
+const usualAuthorization =
+  /^AWS4-HMAC-SHA256 Credential=([^ ,]*\/aws4_request), ?SignedHeaders=([^ ,]+), ?Signature=([^ ,]+)$/
+
+/** The credential, the signed headers and the signature. */
+function partsOf(authorization: string): readonly (string | undefined)[] {
+  const usual = usualAuthorization.exec(authorization)
+  if (usual !== null) return [usual[1], usual[2], usual[3]]
   // A key id may have spaces and commas, so the credential ends with its scope.
   const [whole = '', credential] = /[ ,]Credential=(.*?\/aws4_request(?![^ ,])|.*)/s.exec(authorization) ?? []
   let signedHeaders: string | undefined
@@ -151,6 +160,11 @@ export function headerClaimV4(head: RequestHead, authorization: string, nowMs: n
     if (part.startsWith('SignedHeaders=')) signedHeaders = value
     else if (part.startsWith('Signature=')) signature = value
   }
+  return [credential, signedHeaders, signature]
+}
+
+export function headerClaimV4(head: RequestHead, authorization: string, nowMs: number): Claim {
+  const [credential, signedHeaders, signature] = partsOf(authorization)
   if (!credential || !signedHeaders || !signature) {
     const message = 'The authorization header is malformed; it needs Credential, SignedHeaders and Signature.'
     throw new S3Error('AuthorizationHeaderMalformed', message)

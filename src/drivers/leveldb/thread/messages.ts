@@ -38,13 +38,14 @@ export function pack(items: readonly Item[]): Packed {
   return packed
 }
 
-/** Returns copies, so that one cached item does not keep the others in memory. */
+/** Copies each of several items, so that a cached one does not keep the others in memory. */
 export function unpack(packed: Packed): Item[] {
   const [bytes, view] = [new Uint8Array(packed), new DataView(packed)]
   const items: Item[] = []
   for (let at = 0; at < bytes.length; ) {
     const length = view.getInt32(at)
     at += lengthBytes
+    if (length === bytes.length - lengthBytes) return [bytes.subarray(at)]
     items.push(length === absent ? undefined : bytes.slice(at, at + length))
     at += Math.max(0, length)
   }

@@ -34,7 +34,7 @@ export function versionNameOf(call: S3Call): VersionName {
 
 /** Most actions have another name for a specific version. Those of object lock do not. */
 export function intentOf(
-  { action, bucket, key, versionId, context = {}, effect }: Lookup,
+  { action, bucket, key, versionId, context, effect }: Lookup,
   object?: Intent['object'],
 ): Intent {
   if (versionId === undefined) return { action, bucket, key, object, context, effect }

@@ -12,6 +12,7 @@ import type { Commits } from './write/commits.ts'
 import { chunksOfPage, type DownloadDeps, openedBytes, type OpenedObject } from './read/download.ts'
 import { CacheAdmission } from './read/cache-admission.ts'
 import { OpenedVersion } from './read/opened-version.ts'
+import { Prefetch } from './read/prefetch.ts'
 import { copyObject } from './copy.ts'
 import { headOf } from './attributes/from-wire.ts'
 import { cryptoOf, dataKeyOf } from './encryption/keys.ts'
@@ -204,39 +205,49 @@ export class Objects {
   }
 
   /** Opens a version, from the cache if meta reports it unchanged. A change of its attributes raises its `version`. */
-  async #openCached({ bucket, key }: ObjectName, versionId: string | undefined, call: Call): Promise<OpenedObject> {
+  async #openVersion(name: ObjectName, options: GetOptions & HeadOptions, call: Call): Promise<OpenedVersion> {
+    const { bucket, key } = name
+    const { versionId, signal, timeoutMs } = options
+    const deps = this.#deps.download
     checkObjectName(bucket, key)
     if (versionId !== undefined) await this.#requireVersions(versionId, call)
-    const name = versionId === undefined ? `${bucket}/${key}` : `${bucket}/${key}\0${versionId}`
-    const known = this.#opened.get(name)
-    const knownVersion = known?.record.version ?? 0
-    const knownManifest = known?.manifest.manifest ?? ''
+    const cacheKey = versionId === undefined ? `${bucket}/${key}` : `${bucket}/${key}\0${versionId}`
+    const known = this.#opened.get(cacheKey)
     const request = {
       bucket,
       key,
       withChunks: true,
-      knownVersion,
-      knownManifest,
+      knownVersion: known?.record.version ?? 0,
+      knownManifest: known?.manifest.manifest ?? '',
       versionId: versionId ?? '',
       canDecrypt: true,
     }
-    const reply = await this.#open(request, call)
+    // A client with other lookups in flight has work to do while it waits.
+    const prefetches = options.prefetch === true && this.#opens.isIdle
+    const opening = this.#open(request, call)
+    const prefetch = prefetches && known !== undefined ? this.#prefetch(known, call) : undefined
+    let opened: OpenedObject | undefined
+    try {
+      const reply = await opening
+      opened = reply.unchanged && known !== undefined ? known : openedOf(deps, bucket, reply)
+    } finally {
+      prefetch?.confirm(opened?.manifest.first ?? [])
+    }
     if (known !== undefined) this.#admission.hit()
-    if (reply.unchanged && known !== undefined) return known
-    const opened = openedOf(this.#deps.download, bucket, reply)
-    if (known !== undefined || this.#admission.admits()) this.#opened.set(name, opened)
-    return opened
-  }
-
-  async #openVersion(name: ObjectName, options: GetOptions & HeadOptions, call: Call): Promise<OpenedVersion> {
-    let opened = await this.#openCached(name, options.versionId, call)
+    if (opened !== known && (known !== undefined || this.#admission.admits())) this.#opened.set(cacheKey, opened)
     const dataKey = this.#dataKeyOf(name, opened.entry, options.customerKey)
     if (dataKey !== undefined) {
-      const key = { cipher: cryptoOf(this.#deps.upload.env), dataKey, size: opened.record.size }
-      opened = { ...opened, manifest: { ...opened.manifest, key } }
+      const objectKey = { cipher: cryptoOf(this.#deps.upload.env), dataKey, size: opened.record.size }
+      opened = { ...opened, manifest: { ...opened.manifest, key: objectKey } }
     }
-    const { signal, timeoutMs } = options
-    return new OpenedVersion({ deps: this.#deps.download, trace: call.trace, opened, signal, timeoutMs }, options.range)
+    return new OpenedVersion({ deps, trace: call.trace, opened, signal, timeoutMs, prefetch }, options.range)
+  }
+
+  #prefetch({ entry, manifest }: OpenedObject, { trace }: Call): Prefetch | undefined {
+    const { env, meta, streams, retryMs } = this.#deps.download
+    return entry.attributes?.encryption
+      ? undefined
+      : Prefetch.of({ env, meta, streams, retryMs, trace }, manifest.first)
   }
 
   #dataKeyOf(name: ObjectName, entry: holdfast.v1.ObjectEntry, customerKey?: Uint8Array): Uint8Array | undefined {

@@ -51,6 +51,8 @@ export type { CallLimits }
 export interface GetOptions extends CallLimits {
   /** First and last byte wanted, inclusive. */
   readonly range?: ByteRange | undefined
+  /** Set it if you will read the whole object. A small one may then be read while its version is being confirmed. */
+  readonly prefetch?: boolean | undefined
 }
 
 /** The version that a copy reads. */

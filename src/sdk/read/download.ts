@@ -22,6 +22,7 @@ import { readChunk, type ReadDeps } from './chunk-read.ts'
 import type { ReadClaim, ReadClaims } from './claims.ts'
 import { locateAll } from './chunk-source.ts'
 import { changedIfGone, locatedBytes, type LocatedChunk } from './read-failures.ts'
+import type { Prefetch } from './prefetch.ts'
 import { Slice } from './slice.ts'
 import { linkMates, type MemberSlice, SharedMembers } from './stripes/shared-members.ts'
 import type { StripeReads } from './stripes/stripe-reads.ts'
@@ -54,6 +55,7 @@ export interface Reading extends DownloadDeps {
   readonly bucket: string
   readonly trace: OperationTrace
   readonly claim: ReadClaim | undefined
+  readonly prefetch?: Prefetch | undefined
 }
 
 export interface OpenedManifest {
@@ -327,13 +329,25 @@ async function* downloadAhead(
   }
 }
 
+function readSlice(
+  deps: Reading,
+  { chunk, from, to }: WantedSlice,
+  give: (piece: Uint8Array) => void,
+  signal: AbortSignal,
+  pageCheck?: PageCheck,
+): Promise<void> {
+  const read = (): Promise<void> => readChunk(deps, chunk, from, to, give, signal, pageCheck)
+  if (deps.prefetch === undefined || to - from < chunk.length) return read()
+  return deps.prefetch.deliver(give, signal).then((isDelivered) => (isDelivered ? undefined : read()))
+}
+
 /** Fast path for at most `partBytes`, which needs no budget and no read-ahead. */
 async function downloadPart(deps: Reading, wanted: WantedSlice, callLimits: CallLimits): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = []
-  const { chunk, from, to } = wanted
+  const { from, to } = wanted
   try {
     await limited(deps.env.clock, callLimits, 'get', (signal) =>
-      readChunk(deps, chunk, from, to, (piece) => void pieces.push(piece), signal),
+      readSlice(deps, wanted, (piece) => void pieces.push(piece), signal),
     )
     deps.reports?.add(deps.bucket, to - from)
     return pieces
@@ -393,7 +407,7 @@ export async function downloadWhole(
     if (only === undefined) await readAll(deps, opened, span, callLimits, placeOf)
     else {
       await limited(deps.env.clock, callLimits, 'get', (signal) =>
-        readChunk(deps, only.chunk, only.from, only.to, placeOf(only), signal, pageCheck),
+        readSlice(deps, only, placeOf(only), signal, pageCheck),
       )
     }
     checkGiven(given, span)

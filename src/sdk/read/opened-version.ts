@@ -11,6 +11,7 @@ import type { OperationTrace } from '../call/trace.ts'
 import { checkWholeNumber } from '../call/validate.ts'
 import type { PageCheck } from '../../core/volume/page-check.ts'
 import type { ReadClaim } from './claims.ts'
+import type { Prefetch } from './prefetch.ts'
 import { download, type DownloadDeps, downloadWhole, type OpenedObject, type Reading } from './download.ts'
 
 /** Throws INVALID_ARGUMENT when `bytes` are not UTF-8 or too long for a string. */
@@ -31,6 +32,7 @@ interface Source extends CallLimits {
   readonly deps: DownloadDeps
   readonly trace: OperationTrace
   readonly opened: OpenedObject
+  readonly prefetch?: Prefetch | undefined
 }
 
 export class OpenedVersion implements StoredVersion {
@@ -69,6 +71,7 @@ export class OpenedVersion implements StoredVersion {
       stripes,
       claims,
       claim,
+      prefetch: source.prefetch,
       reports,
       bucket: record.bucket,
       trace: trace.part('read'),

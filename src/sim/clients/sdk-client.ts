@@ -212,7 +212,7 @@ export class SdkClient implements SimWorker {
     let absent = false
     const object = await this.#try(
       `get ${key}`,
-      () => this.#store.get(bucket, key),
+      () => this.#store.get(bucket, key, { prefetch: true }),
       (error) => {
         absent = error.code === 'NOT_FOUND'
       },

@@ -47,9 +47,16 @@ interface Selection {
   readonly checksum: Checksum | undefined
 }
 
+/** An anonymous request causes no disk read before it is authorized. */
+function needsWholeBody({ user, headers }: S3Call): boolean {
+  return (
+    user !== undefined && (headers['range'] ?? headers['if-none-match'] ?? headers['if-modified-since']) === undefined
+  )
+}
+
 async function open(call: S3Call, lookup: Lookup): Promise<Opened> {
   if (call.method === 'GET') {
-    const object = await authorizedObject(call, lookup)
+    const object = await authorizedObject(call, lookup, needsWholeBody(call))
     return { head: object.head, object }
   }
   const head = await authorizedHead(call, lookup)

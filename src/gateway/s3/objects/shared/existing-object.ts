@@ -135,10 +135,10 @@ export function checkKeyUse({ encryption }: ObjectHead, customerKey: Uint8Array 
   throw new S3Error('InvalidRequest', `The object ${problem}`)
 }
 
-export async function authorizedObject(call: Reader, lookup: Lookup): Promise<StoredVersion> {
+export async function authorizedObject(call: Reader, lookup: Lookup, prefetch = false): Promise<StoredVersion> {
   const { bucket, key, versionId, customerKey } = lookup
   const object = await call.store
-    .get(bucket, key, { versionId, customerKey, signal: call.signal })
+    .get(bucket, key, { versionId, customerKey, prefetch, signal: call.signal })
     .catch(async (error) => {
       throw await failure(call, lookup, error)
     })

@@ -14,15 +14,15 @@ import { groupCommands } from './help/groups.ts'
 import { subcommandOf } from './help/help-command.ts'
 import { withHelpCommands } from './help/topics.ts'
 import { isObjectCommand } from './object-commands.ts'
-import { addObjectCommands } from './data/objects.ts'
 import { answerCompletion, completionRequest } from './shell/completion-command.ts'
 import { loadDisplayWidth } from './shell/display-width.ts'
-import { addSyncCommand } from './data/sync.ts'
 
 export interface CliOptions {
   readonly version: string
   /** Adds further commands. */
   readonly extend?: (program: Command) => void | Promise<void>
+  /** Adds the command `name`, if it can run without the others. Otherwise it resolves to false. */
+  readonly addAlone?: (program: Command, name: string) => Promise<boolean>
 }
 
 /** These print the cluster's health messages. Other commands print names of objects and files, which must stay as they are. */
@@ -90,7 +90,7 @@ function surroundingsFor(args: readonly string[], surroundings: Surroundings): S
   return { ...surroundings, stdout, stderr: withHelpCommands(surroundings.stderr) }
 }
 
-/** Has all commands, unless `first`, the first argument, names an object command. */
+/** Has all commands, unless `first`, the first argument, names an object command or one that `addAlone` adds. */
 export async function createProgram(surroundings: Surroundings, options: CliOptions, first = ''): Promise<Command> {
   const program = new Command('holdfast')
     .description('a replicated object store that verifies every read and repairs itself')
@@ -109,6 +109,9 @@ export async function createProgram(surroundings: Surroundings, options: CliOpti
       // `reportError` prints the error instead, as one line.
       outputError: () => undefined,
     })
+  if (!isObjectCommand(first) && (await options.addAlone?.(program, first)) === true) return program
+  const { addObjectCommands } = await import('./data/objects.ts')
+  const { addSyncCommand } = await import('./data/sync.ts')
   addObjectCommands(program, surroundings)
   addSyncCommand(program, surroundings)
   if (isObjectCommand(first)) return program

@@ -81,6 +81,8 @@ export async function main(): Promise<void> {
   const code = await runCli(exactArguments(process.argv.slice(2)), surroundings, {
     version: packageVersion(),
     extend: async (program) => (await import('./commands/all.ts')).addMainCommands(program, surroundings),
+    addAlone: async (program, name) =>
+      (await import('./commands/running.ts')).addRunningCommand(program, surroundings, name),
   })
   await endTracing(spansMs)
   exitAfterOutput(code)

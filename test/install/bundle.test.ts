@@ -6,9 +6,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { expect } from 'chai'
+import type { Command } from 'commander'
 import { createProgram } from '../../src/cli/cli.ts'
 import type { Surroundings } from '../../src/cli/context.ts'
 import { isObjectCommand } from '../../src/cli/object-commands.ts'
+import { addMainCommands } from '../../src/main/commands/all.ts'
+import { addRunningCommand } from '../../src/main/commands/running.ts'
 import { packageVersion } from '../../src/main/process/package-version.ts'
 
 describe('the bundle', () => {
@@ -90,6 +93,24 @@ describe('the bundle', () => {
       (await createProgram(surroundings, { version }, first)).commands.map((command) => command.name())
     expect(await names('ls')).to.have.members((await names('')).filter(isObjectCommand))
     expect(holdfast(['ls', '--help'])).to.match(/^Usage: holdfast ls /)
+  })
+
+  it('gives a command that starts without the others all its options and subcommands', async () => {
+    const surroundings = { stdin: Readable.from([]) } as unknown as Surroundings
+    const options = {
+      version,
+      extend: (program: Command) => addMainCommands(program, surroundings),
+      addAlone: (program: Command, name: string) => addRunningCommand(program, surroundings, name),
+    }
+    const help = (command: Command): string => [command.helpInformation(), ...command.commands.map(help)].join()
+    const helpOf = ({ commands }: Command, name: string): string[] =>
+      commands.filter((one) => one.name() === name).map(help)
+    const all = await createProgram(surroundings, options)
+    for (const name of ['server', 'up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator', 'console']) {
+      const alone = await createProgram(surroundings, options, name)
+      expect(helpOf(alone, name)).to.have.length(1).and.deep.equal(helpOf(all, name))
+      expect(helpOf(alone, 'put')).to.deep.equal([])
+    }
   })
 
   it('comes with the licences of its packages', () => {

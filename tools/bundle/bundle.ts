@@ -118,7 +118,7 @@ async function programs(omitted: readonly string[]): Promise<Bundled> {
 
 const [all, objects, launcher] = await Promise.all([
   programs([]),
-  programs(['./other-commands.js', './commands/all.js', '../gateway/worker.js']),
+  programs(['./other-commands.js', './commands/all.js', './commands/running.js', '../gateway/worker.js']),
   bundled('launch.js', {
     plugins: [moduleUrls, modulesOutside],
     banner: { js: `'use strict'; const distUrl = require('node:url').pathToFileURL(__dirname + '/../');` },

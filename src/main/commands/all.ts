@@ -5,6 +5,7 @@ import type { Surroundings } from '../../cli/context.ts'
 import { addCertCommands } from '../certs/cert-commands.ts'
 import { addMasterKeyCommands } from '../master-key/commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
+import { addDrillCommand } from '../drill/command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addServerCommand } from '../server/command.ts'
 import { addServiceCommands } from '../service/clients.ts'
@@ -15,6 +16,7 @@ import { addShareCommand } from './share-command.ts'
 export function addMainCommands(program: Command, surroundings: Surroundings): void {
   addServerCommand(program, surroundings)
   addNodeCommands(program, surroundings)
+  addDrillCommand(program, surroundings)
   addServiceCommands(program, surroundings)
   addShareCommand(program, surroundings)
   addEnvCommand(program, surroundings)

@@ -8,7 +8,6 @@ import { oidcOptions } from '../../config/options/oidc.ts'
 import { parseBoolean } from '../../config/units.ts'
 import { type Surroundings, warn } from '../../cli/context.ts'
 import { examples } from '../../cli/format.ts'
-import { addDrillCommand } from '../drill/command.ts'
 import type { RecoverFlags } from '../commands/recover.ts'
 import type { IdentityFlags, InspectFlags, RebuildFlags } from '../commands/storage-tools.ts'
 import { declareService } from '../service/command.ts'
@@ -160,5 +159,4 @@ export function addNodeCommands(program: Command, surroundings: Surroundings): v
     .description('run a witness: a tie-breaking voter for exactly two meta nodes that keeps no data and never leads')
   declareService(witness, witnessService, surroundings)
   addStorage(program, surroundings)
-  addDrillCommand(program, surroundings)
 }

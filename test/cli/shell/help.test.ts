@@ -7,7 +7,7 @@ import { dirname, join, resolve } from 'node:path'
 import { expect } from 'chai'
 import type { Environment } from '../../../src/config/environment.ts'
 import { table } from '../../../src/cli/format.ts'
-import { addNodeCommands } from '../../../src/main/node/node-commands.ts'
+import { addMainCommands } from '../../../src/main/commands/all.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { runHoldfast, runOnFake, type Said } from '../../support/command-line.ts'
 import { createFakeCluster } from '../../sdk/fakes/cluster.ts'
@@ -16,7 +16,7 @@ const program = resolve('dist/src/main/cli.js')
 
 function run(line: string, environment: Environment = {}): Promise<Said> {
   const connect = (): Promise<never> => Promise.reject(new StoreError('UNAVAILABLE', 'see docs/operating/repair.md'))
-  return runHoldfast(line.split(' '), { connect, environment }, addNodeCommands)
+  return runHoldfast(line.split(' '), { connect, environment }, addMainCommands)
 }
 
 describe('help', () => {

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { addNodeCommands } from '../../../src/main/node/node-commands.ts'
+import { addMainCommands } from '../../../src/main/commands/all.ts'
 import { runRecover } from '../../../src/main/commands/recover.ts'
 import { startCommand } from '../../../src/main/commands/restore.ts'
 import { isStoreError, StoreError } from '../../../src/model/errors.ts'
@@ -16,7 +16,7 @@ async function run(...args: string[]): Promise<Said & { readonly connected: numb
     connected++
     throw new StoreError('UNAVAILABLE', 'there is no cluster in this test')
   }
-  return { ...(await runHoldfast(args, { connect }, addNodeCommands)), connected }
+  return { ...(await runHoldfast(args, { connect }, addMainCommands)), connected }
 }
 
 describe('commands that run nodes', () => {

@@ -28,9 +28,8 @@ import {
 import { createNodeClock } from '../src/drivers/system/clock.ts'
 import { createLevelFactory } from '../src/drivers/leveldb/kv.ts'
 import { createTextMetrics } from '../src/drivers/telemetry/metrics-text.ts'
-import { adaptCompileMode, tuneV8 } from '../src/drivers/system/v8-compiler.ts'
 import { metaStores } from '../src/main/node/meta-stores.ts'
-import { nodeSettings } from '../src/main/node/node-settings.ts'
+import { heapFlags, nodeSettings } from '../src/main/node/node-settings.ts'
 import { leaseSpan } from '../src/model/ids.ts'
 import type { KvOperation } from '../src/ports/kv.ts'
 import { createMachine } from '../src/meta/state/machine.ts'
@@ -113,8 +112,6 @@ const standIns = (count: number, copy: CopyWork): StandInNode[] =>
 
 async function lead(directory: string, { chunks, nodes: nodeCount, seconds }: Plan) {
   const metrics = createTextMetrics()
-  tuneV8()
-  adaptCompileMode((name) => metrics.total(name))
   const ordered: number[] = []
   const copy: CopyWork = (_copy, _to, done) => {
     ordered.push(performance.now())
@@ -185,7 +182,7 @@ async function runAll(scratch: string, plan: Plan, count: number, state = join(s
   while (runs.length < count) {
     const told = await alone(join(scratch, 'run'), (directory) => {
       cpSync(state, directory, { recursive: true })
-      const args = [...process.argv.slice(1), '--lead', directory]
+      const args = [...heapFlags, ...process.argv.slice(1), '--lead', directory]
       const env = { ...process.env, ...nodeSettings('meta', process.env) }
       const leader = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], env })
       stopAtEnd(() => endProcess(leader, 'SIGKILL'))

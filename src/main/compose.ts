@@ -7,8 +7,6 @@ import { parseBoolean } from '../config/units.ts'
 import type { Env } from '../ports/env.ts'
 import type { LogFields } from '../ports/log.ts'
 import { watchActivity } from '../drivers/system/activity.ts'
-import { growHeapWhenBusy } from '../drivers/system/heap-growth.ts'
-import { releaseWhenIdle } from '../drivers/system/idle-memory.ts'
 import { createNodeClock } from '../drivers/system/clock.ts'
 import { nodeCrypto } from '../drivers/system/crypto.ts'
 import { createNodeEntropy } from '../drivers/system/entropy.ts'
@@ -21,11 +19,9 @@ import { createJsonLog, type LogLevel } from '../drivers/telemetry/log-json.ts'
 import { findTracer } from '../drivers/telemetry/open-telemetry.ts'
 import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/telemetry/metrics-text.ts'
 import { processSamples } from '../drivers/telemetry/process-metrics.ts'
-import { adaptCompileMode, mayChangeFlags } from '../drivers/system/v8-compiler.ts'
 import type { ClientSecurity } from '../drivers/tls/types.ts'
 import type { WithTasks } from '../ports/tasks.ts'
 import { taskSamples } from '../telemetry/task-samples.ts'
-import { pieceMemory } from '../wire/byte-pool.ts'
 import { packageVersion } from './process/package-version.ts'
 
 /** False if `HOLDFAST_LANE=off`: this process then uses gRPC instead of the TCP lane. */
@@ -50,31 +46,14 @@ export interface NodeEnv extends Env {
   readonly metrics: TextMetrics
 }
 
-/** One of each for the process, which may run several nodes. */
-const releaseMemory = releaseWhenIdle(
-  () => performance.now(),
-  () => pieceMemory.clear(),
-)
-const growHeap = growHeapWhenBusy()
-
-function followActivity(metrics: TextMetrics, role: NodeRole): void {
-  const delay = metrics.histogram('holdfast_event_loop_delay_seconds')
-  const adaptCompiler = adaptCompileMode((name) => metrics.total(name))
-  watchActivity((sample) => {
-    delay.observe(sample.delayMs / 1000)
-    adaptCompiler(sample.idleMs > 0)
-    if (role === 'storage' && mayChangeFlags()) growHeap(sample)
-    releaseMemory(sample)
-  })
-}
-
 export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeEnv> {
   const metrics = createTextMetrics(options.role)
   if (options.role !== undefined) {
     const version = packageVersion()
     metrics.onScrape(() => processSamples(version))
     metrics.onScrape(() => taskSamples(options.tasks?.list() ?? []))
-    followActivity(metrics, options.role)
+    const delay = metrics.histogram('holdfast_event_loop_delay_seconds')
+    watchActivity(({ delayMs }) => delay.observe(delayMs / 1000))
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
   const dialing = { log, lane, inProcess, security: options.clientSecurity }

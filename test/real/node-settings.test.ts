@@ -6,6 +6,7 @@ import { mkdtemp, readdir, readFile, readlink, realpath, rm, symlink, writeFile 
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { expect } from 'chai'
+import { heapFlags } from '../../src/main/node/node-settings.ts'
 import { freePort, runCommand, until } from '../support/processes.ts'
 
 describe('real processes: the settings of a node', () => {
@@ -42,6 +43,7 @@ describe('real processes: the settings of a node', () => {
     expect(started.exitCode).to.equal(null)
     const proc = `/proc/${started.pid}`
     expect(await readlink(`${proc}/exe`)).to.equal(await realpath(process.execPath))
+    expect((await readFile(`${proc}/cmdline`, 'utf8')).split('\0').slice(1, -args.length - 2)).to.deep.equal(heapFlags)
     const variables = (await readFile(`${proc}/environ`, 'utf8')).split('\0')
     return { started, variables, threads: (await readdir(`${proc}/task`)).length }
   }

@@ -32,7 +32,8 @@ export interface Process {
 
 function processesBelow(pid: number): Process[] {
   try {
-    const [program = '', , command = ''] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
+    const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
+    const [program = '', , command = ''] = words.filter((word) => !word.startsWith('-'))
     const isHoldfast = /(^|\/)node$/.test(program) && /^[a-z\d]+$/.test(command)
     return [...(isHoldfast ? [{ pid, command }] : []), ...childrenOf(pid).flatMap(processesBelow)]
   } catch {

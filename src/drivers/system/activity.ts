@@ -17,8 +17,6 @@ const startWorkMs = 10_000
 export interface ActivitySample {
   /** How late the timer fired. */
   readonly delayMs: number
-  /** The share of one core that the process used in the last complete window. */
-  readonly cpuShare: number
   /** For how long the process has been idle; 0 if it is busy. */
   readonly idleMs: number
 }
@@ -52,19 +50,19 @@ export function watchActivity(onSample: (sample: ActivitySample) => void): void 
   let idleMs = 0
   const idleAfter = followIdleness()
   const wait = (): void => {
-    const waitMs = idleMs > 0 ? Math.min(idleSampleMaxMs, Math.max(windowMs, idleMs / 2)) : busySampleMs
+    const waitMs = cpuShare < idleShare ? Math.min(idleSampleMaxMs, Math.max(windowMs, idleMs / 2)) : busySampleMs
     setTimeout(sample, waitMs, performance.now() + waitMs).unref()
   }
   const sample = (dueMs: number): void => {
     const nowMs = performance.now()
     const spanMs = nowMs - window.startMs
-    if (idleMs > 0 || spanMs >= windowMs) {
+    if (cpuShare < idleShare || spanMs >= windowMs) {
       const before = window
       window = { startMs: nowMs, cpuMs: cpuMs() }
       cpuShare = (window.cpuMs - before.cpuMs) / spanMs
       idleMs = idleAfter(spanMs, cpuShare)
     }
-    for (const listener of listeners) listener({ delayMs: Math.max(0, nowMs - dueMs), cpuShare, idleMs })
+    for (const listener of listeners) listener({ delayMs: Math.max(0, nowMs - dueMs), idleMs })
     wait()
   }
   wait()

@@ -1,9 +1,8 @@
 /**
- * Returns the memory of an idle process to the system.
+ * Returns the memory of an idle process to the system. It replaces V8's memory reducer (main/node/node-settings.ts).
  *
- * V8 shrinks its heap only when it collects garbage, and an idle process rarely gives it a reason. With
- * `--optimize-for-size`, one young collection starts an incremental, compacting one. A full collection in one step
- * would pause a meta leader for too long.
+ * A collection that shrinks the heap also discards optimized code, so the requests after it are slow. It therefore runs
+ * only when there is much to gain.
  */
 
 import { setFlagsFromString } from 'node:v8'
@@ -12,59 +11,56 @@ import type { ActivitySample } from './activity.ts'
 
 /** A shorter pause of the load releases nothing. */
 const afterIdleMs = 1500
-/** Long enough for the collections that V8 schedules 8 s after the first one. */
-const shrinkMs = 11_000
 /** Reading the resident size costs an idle process about as much as a heartbeat. */
 const recheckMs = 10_000
-/** More than the collections use, so load has returned. */
-const loadShare = 0.25
 /** A process that has grown by less since the last release is left alone. */
 const growthBytes = 8 * 1024 * 1024
+/** A few requests a second count as idle, and soon add `growthBytes`. So a recent release raises the threshold. */
+const recent = { ms: 600_000, growthBytes: 32 * 1024 * 1024 }
 
 export interface Heap {
   residentBytes(): number
-  /** Makes V8 prefer a small heap to speed, or ends that. */
-  preferSmall(isOn: boolean): void
-  collectYoung(): void
+  /** Starts a collection that frees as much as it can. */
+  shrink(): void
 }
 
 let collect: ((options: { readonly type: 'minor' }) => void) | undefined
 
-const v8Heap: Heap = {
-  residentBytes: () => process.memoryUsage.rss(),
-  preferSmall: (isOn) => setFlagsFromString(isOn ? '--optimize-for-size' : '--no-optimize-for-size'),
-  collectYoung: () => {
-    if (collect === undefined) {
-      setFlagsFromString('--expose-gc')
-      collect = runInNewContext('gc') as typeof collect
-    }
-    collect?.({ type: 'minor' })
-  },
+/**
+ * With these flags, a young collection starts an incremental, compacting one. A full collection in one step would pause
+ * a meta leader for too long.
+ */
+function shrink(): void {
+  setFlagsFromString('--expose-gc --optimize-for-size --stress-incremental-marking')
+  collect ??= runInNewContext('gc') as typeof collect
+  collect?.({ type: 'minor' })
+  // On Node 20, optimizing for size also sets the size of the young generation of later threads.
+  setFlagsFromString('--no-expose-gc --no-optimize-for-size --no-stress-incremental-marking --max-semi-space-size=0')
 }
+
+const v8Heap: Heap = { residentBytes: () => process.memoryUsage.rss(), shrink }
 
 /** Returns a function for each activity sample. `dropBuffers` empties the pools of the process. */
 export function releaseWhenIdle(
   nowMs: () => number,
   dropBuffers: () => void,
   heap: Heap = v8Heap,
-): (sample: Pick<ActivitySample, 'cpuShare' | 'idleMs'>) => void {
-  let releasedBytes = 0
-  let endMs: number | undefined
+): (sample: Pick<ActivitySample, 'idleMs'>) => void {
+  let lowestBytes = 0
+  let releaseMs = Number.NEGATIVE_INFINITY
   let checkAtIdleMs = afterIdleMs
-  return ({ cpuShare, idleMs }) => {
+  return ({ idleMs }) => {
+    // Load may return before the next check, which would then miss how small the process had become.
+    if (nowMs() - releaseMs < recheckMs) lowestBytes = Math.min(lowestBytes, heap.residentBytes())
     if (idleMs === 0) checkAtIdleMs = afterIdleMs
-    if (endMs === undefined) {
-      if (idleMs < checkAtIdleMs) return
-      checkAtIdleMs = idleMs + recheckMs
-      if (heap.residentBytes() < releasedBytes + growthBytes) return
-      endMs = nowMs() + shrinkMs
-      dropBuffers()
-      heap.preferSmall(true)
-      heap.collectYoung()
-    } else if (cpuShare > loadShare || nowMs() >= endMs) {
-      endMs = undefined
-      heap.preferSmall(false)
-      releasedBytes = cpuShare > loadShare ? 0 : heap.residentBytes()
-    }
+    if (idleMs < checkAtIdleMs) return
+    checkAtIdleMs = idleMs + recheckMs
+    const bytes = heap.residentBytes()
+    lowestBytes = Math.min(lowestBytes, bytes)
+    if (bytes - lowestBytes < (nowMs() - releaseMs < recent.ms ? recent.growthBytes : growthBytes)) return
+    lowestBytes = bytes
+    releaseMs = nowMs()
+    dropBuffers()
+    heap.shrink()
   }
 }

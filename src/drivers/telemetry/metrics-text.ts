@@ -23,8 +23,6 @@ interface Family {
 
 export interface TextMetrics extends Metrics {
   render(): string
-  /** The sum of a counter, or the observation count of a histogram, over all series. */
-  total(name: MetricName): number
   /**
    * Calls `source` on every scrape. Series that it stops returning disappear, so that a deposed leader exports no stale
    * values. Its metric names must not be written in any other way.
@@ -130,14 +128,6 @@ class SeriesStore {
     this.#sources.push(source)
   }
 
-  total(name: MetricName): number {
-    const family = this.#families.get(name)
-    let total = 0
-    for (const value of family?.values.values() ?? []) total += value
-    for (const { count } of family?.histograms.values() ?? []) total += count
-    return total
-  }
-
   #sample(): void {
     for (const name of this.#sampled) {
       const { values } = this.#family(name)
@@ -208,10 +198,6 @@ class TextMetricsDriver extends LabelledMetrics implements TextMetrics {
 
   render(): string {
     return this.store.render()
-  }
-
-  total(name: MetricName): number {
-    return this.store.total(name)
   }
 }
 

@@ -14,6 +14,20 @@ export type NodeKind = 'meta' | 'storage' | 'gateway' | 'replicator'
  */
 const v8Flags: readonly string[] = ['--max-semi-space-size=32']
 
+/**
+ * V8 flags of every long-running process. NODE_OPTIONS does not allow them, so they are arguments of Node.js, and
+ * bin/holdfast repeats them.
+ */
+export const heapFlags: readonly string[] = [
+  // No full collection runs below this size. Node 24 would run several during a start, and then one for every few
+  // megabytes that a small heap grows.
+  '--initial-old-space-size=96',
+  // The reducer discards optimized code in any pause of 8 s. drivers/system/idle-memory.ts waits longer.
+  '--no-memory-reducer',
+  // Few young objects survive, so waking other threads costs more than it saves.
+  '--no-parallel-scavenge',
+]
+
 /** With libuv's default of 4 threads, bulk reads delay the syncs that acknowledgements wait for. */
 const ioThreads = '16'
 

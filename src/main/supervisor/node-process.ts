@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { accessKeyVariable, caVariable, secretKeyVariable, sessionTokenVariable } from '../../config/client-security.ts'
 import { roleVariable, tokenFileVariable } from '../../config/credentials/web-identity.ts'
 import { masterKeyVariable } from '../../config/secrets.ts'
-import { type NodeKind, nodeSettings } from '../node/node-settings.ts'
+import { heapFlags, type NodeKind, nodeSettings } from '../node/node-settings.ts'
 import { tailOf } from '../local/logs.ts'
 import { every } from '../../drivers/system/shared-timer.ts'
 import { makeDirectory } from '../process/directories.ts'
@@ -113,16 +113,20 @@ export class NodeProcess {
     makeDirectory(dirname(this.logPath))
     const log = openSync(this.logPath, 'a')
     // A separate process group: Ctrl-C reaches only this process, which then stops the children cleanly.
-    const started = spawn(process.execPath, [...this.#nodeFlags, cliPath, ...this.#args, '--end-with-stdin'], {
-      stdio: ['pipe', log, log],
-      detached: true,
-      env: {
-        // A replicator verifies the certificates of webhooks.
-        ...(this.kind === 'replicator' ? this.#environment : withoutUnusedCertificates(this.#environment)),
-        ...nodeSettings(this.kind, this.#environment),
-        ...((this.kind === 'gateway' || this.kind === 'replicator') && hiddenFromClients),
+    const started = spawn(
+      process.execPath,
+      [...heapFlags, ...this.#nodeFlags, cliPath, ...this.#args, '--end-with-stdin'],
+      {
+        stdio: ['pipe', log, log],
+        detached: true,
+        env: {
+          // A replicator verifies the certificates of webhooks.
+          ...(this.kind === 'replicator' ? this.#environment : withoutUnusedCertificates(this.#environment)),
+          ...nodeSettings(this.kind, this.#environment),
+          ...((this.kind === 'gateway' || this.kind === 'replicator') && hiddenFromClients),
+        },
       },
-    })
+    )
     closeSync(log)
     started.stdin?.on('error', () => undefined) // the child is gone; its exit says so
     return started

@@ -1,35 +1,70 @@
-/** An idle process releases its memory once after each growth, and never keeps a small heap under load. */
+/** An idle process releases its memory once after each growth. */
 
+import { execFileSync } from 'node:child_process'
 import { expect } from 'chai'
 import { releaseWhenIdle } from '../../../src/drivers/system/idle-memory.ts'
+import { heapFlags } from '../../../src/main/node/node-settings.ts'
+
+const MiB = 1024 * 1024
+
+/** A process that needs 60 MiB. The returned function lets it grow, passes the time, and gives what happened. */
+function simulated(): (growthMiB: number, seconds: number, state: 'idle' | 'busy') => string {
+  const events: string[] = []
+  let [nowMs, idleMs, garbageMiB] = [0, 0, 0]
+  const shrink = (): void => {
+    events.push('shrink')
+    garbageMiB = 0
+  }
+  const heap = { residentBytes: () => (60 + garbageMiB) * MiB, shrink }
+  const sample = releaseWhenIdle(
+    () => nowMs,
+    () => events.push('drop'),
+    heap,
+  )
+  return (growthMiB, seconds, state) => {
+    garbageMiB += growthMiB
+    for (let second = 0; second < seconds; second++) {
+      nowMs += 1000
+      idleMs = state === 'idle' ? idleMs + 1000 : 0
+      sample({ idleMs })
+    }
+    return events.splice(0).join()
+  }
+}
+
+/** Ends only when V8 has returned the garbage. Prints whether V8's flags are as before. */
+const program = `
+  import v8 from 'node:v8'
+  import { releaseWhenIdle } from '${new URL('../../../src/drivers/system/idle-memory.js', import.meta.url)}'
+  const flags = v8.cachedDataVersionTag()
+  const garbage = Array.from({ length: 8000 }, () => new Array(1000).fill(0))
+  const before = process.memoryUsage.rss()
+  garbage.length = 0
+  releaseWhenIdle(Date.now, () => {})({ idleMs: 5000 })
+  while (process.memoryUsage.rss() > before - ${48 * MiB}) await new Promise((done) => setTimeout(done, 50))
+  console.log(v8.cachedDataVersionTag() === flags ? 'restored' : 'changed')
+`
 
 describe('memory of an idle process', () => {
-  it('is released once after each growth, and the small heap ends when load returns', () => {
-    const events: string[] = []
-    let [nowMs, idleMs, mebibytes] = [0, 0, 100]
-    const sample = releaseWhenIdle(
-      () => nowMs,
-      () => events.push('drop'),
-      {
-        residentBytes: () => mebibytes * 1024 * 1024,
-        preferSmall: (isOn) => events.push(isOn ? 'small' : 'fast'),
-        collectYoung: () => events.push('collect'),
-      },
-    )
-    const run = (seconds: number, cpuShare: number): string => {
-      for (let second = 0; second < seconds; second++) {
-        nowMs += 1000
-        idleMs = cpuShare === 0 ? idleMs + 1000 : 0
-        sample({ cpuShare, idleMs })
-      }
-      return events.splice(0).join()
-    }
-    expect(run(1, 0) + run(20, 1)).to.equal('')
-    expect(run(60, 0)).to.equal('drop,small,collect,fast')
-    expect(run(5, 1) + run(60, 0)).to.equal('')
-    mebibytes = 150
-    expect(run(10, 0)).to.equal('drop,small,collect')
-    expect(run(1, 1)).to.equal('fast')
-    expect(run(3, 0)).to.equal('drop,small,collect')
+  it('is released once after each growth, and never under load', () => {
+    const run = simulated()
+    expect(run(40, 1, 'idle') + run(0, 20, 'busy')).to.equal('')
+    expect(run(0, 3, 'idle')).to.equal('drop,shrink')
+    expect(run(40, 20, 'busy')).to.equal('')
+    expect(run(0, 3600, 'idle')).to.equal('drop,shrink')
+    expect(run(4, 5, 'busy') + run(0, 3600, 'idle')).to.equal('')
+  })
+
+  it('is released at most every ten minutes while it grows slowly', () => {
+    const run = simulated()
+    expect(run(0, 10, 'idle')).to.equal('drop,shrink')
+    expect(run(20, 580, 'idle')).to.equal('')
+    expect(run(0, 30, 'idle')).to.equal('drop,shrink')
+  })
+
+  it('returns to the system with this version of V8, although the heap is below its limit', () => {
+    const args = [...heapFlags, '--input-type=module', '--eval', program]
+    const env = { ...process.env, NODE_OPTIONS: '' }
+    expect(execFileSync(process.execPath, args, { encoding: 'utf8', env, timeout: 20_000 })).to.equal('restored\n')
   })
 })

@@ -15,9 +15,7 @@ import { WorkReporter } from '../../../cli/tasks/work.ts'
 import { masterKeyVariable, readMasterKeys } from '../../../config/secrets.ts'
 import { choiceOf, type ConfigValues, switchOf, textOf } from '../../../config/values.ts'
 import { zlibCompressor } from '../../../drivers/archive/compressor.ts'
-import { watchActivity } from '../../../drivers/system/activity.ts'
 import { nodeCrypto } from '../../../drivers/system/crypto.ts'
-import { growHeapWhenBusy } from '../../../drivers/system/heap-growth.ts'
 import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 import { archiveJobName } from '../../../model/archive/spec.ts'
 import { memberAddresses } from '../../../model/enrollment/machines.ts'
@@ -78,8 +76,6 @@ async function refill(store: Store, source: Source): Promise<Omit<Outcome, 'clus
   const paused = (await jobs.list({ signal })).jobs.filter((job) => job.paused)
   if (refillsNow && paused.some(({ kind, name }) => kind === 'archive' && name === sourceName))
     await jobs.change(archiveJobName(sourceName), { paused: false }, { signal })
-  // All data passes through this small heap, as through that of a storage node.
-  watchActivity(growHeapWhenBusy())
   const onRetry = (cause: string): void => warn(`trying again: ${cause}`)
   return {
     missing: refillsNow ? await refillPoint(env, { ...source, store, onRetry }) : undefined,

@@ -22,6 +22,15 @@ export interface Unflushed {
   markDurable(): void
 }
 
+/** The reusable buffers that hold the data of a table. */
+interface Slabs {
+  readonly buffers: Uint8Array[]
+  /** The room at the end of the last buffer. */
+  freeBytes: number
+  /** A read or a flush has taken extents, and may use them after the table's spill. */
+  isShared: boolean
+}
+
 export class MemoryTable implements SortedRanges {
   readonly #extents: TableExtent[] = []
   #writes = 0
@@ -32,6 +41,7 @@ export class MemoryTable implements SortedRanges {
   trimmedBytes = 0
   /** All its trims, also those that later writes have replaced. What older layers hold there is dead in any case. */
   readonly trims: TableExtent[] = []
+  readonly slabs: Slabs = { buffers: [], freeBytes: 0, isShared: false }
 
   get extents(): readonly TableExtent[] {
     return this.#extents
@@ -78,6 +88,7 @@ export class MemoryTable implements SortedRanges {
 
   /** A flush that fails does not call `markDurable`, so the next one takes the same writes again. */
   unflushed(): Unflushed {
+    this.slabs.isShared = true
     const upTo = { writes: this.#writes, memoryBytes: this.memoryBytes }
     return {
       extents: this.#extents.filter(({ write }) => write > this.#durable.writes),

@@ -63,7 +63,7 @@ function rebuild(old: Socket, onread: Onread): Socket | undefined {
 }
 
 /** A TLS handle cannot move to another socket, so this sets the fields that the constructor would set. */
-function setOnread(socket: Socket, { buffer, callback }: Onread): Socket | undefined {
+export function setOnread(socket: Socket, { buffer, callback }: Onread): Socket | undefined {
   const internals = socket as unknown as Internals
   const symbols = Object.getOwnPropertySymbols(socket)
   const [current, onRead, generator] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>

@@ -5,7 +5,18 @@
  * Invariant: the result does not depend on how the input is cut into packets. A payload is copied at most once.
  */
 
+import { pieceMemory } from '../../wire/byte-pool.ts'
 import { type Cookie, optionMagic, requestMagic } from './protocol.ts'
+
+/** A packet of this size may be from `pieceMemory`. The parser copies its bytes, and then returns it there. */
+export const pooledPacketBytesMin: number = 64 * 1024
+
+/** Uninitialized. Its last user may return it to `pieceMemory`. */
+export function takeBuffer(length: number): Buffer {
+  if (length < Buffer.poolSize) return Buffer.allocUnsafe(length)
+  const { buffer, byteOffset } = pieceMemory.take(length)
+  return Buffer.from(buffer, byteOffset, length)
+}
 
 /** The client does not follow the protocol, and the connection cannot continue. */
 export class ProtocolError extends Error {
@@ -49,13 +60,14 @@ export class Parser {
   /** The next `length` bytes. After undefined, ask for the same length again. */
   bytes(length: number): Buffer | undefined {
     const first = this.#packets[0]
-    if (this.#partial === undefined && first !== undefined && first.length - this.#at >= length) {
+    const mayShare = first !== undefined && first.length < pooledPacketBytesMin
+    if (this.#partial === undefined && mayShare && first.length - this.#at >= length) {
       const bytes = first.subarray(this.#at, this.#at + length)
       this.#advance(first, length)
       return bytes
     }
     if (first === undefined && length > 0) return undefined
-    const bytes = (this.#partial ??= Buffer.allocUnsafe(length))
+    const bytes = (this.#partial ??= takeBuffer(length))
     if (!this.#consume(length, bytes)) return undefined
     this.#partial = undefined
     return bytes
@@ -105,6 +117,7 @@ export class Parser {
     this.#buffered -= count
     if (this.#at < first.length) return
     this.#packets.shift()
+    pieceMemory.giveBack(first)
     this.#at = 0
   }
 }

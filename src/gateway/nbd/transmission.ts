@@ -181,6 +181,7 @@ export class Transmission {
         return this.#reply(cost, blockStatusChunk(request, await this.#map(request)))
       if (length > 0)
         await (payload === undefined ? volume.trim(offset, length, limits) : volume.write(offset, payload, limits))
+      if (payload !== undefined) pieceMemory.giveBack(payload)
       if (command === commands.flush || (flags & commandFlags.fua) !== 0) await volume.flush(limits)
       if (payload !== undefined) metrics?.count('holdfast_nbd_written_bytes_total', length)
       this.#reply(cost, simpleReply(request, 0))

@@ -3,6 +3,8 @@
 import { once } from 'node:events'
 import { lstat, rm } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
+import { setOnread } from '../../drivers/net/sockets.ts'
+import { pooledPacketBytesMin, takeBuffer } from '../../gateway/nbd/parser.ts'
 import { addressOf, type HostAndPort } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 
@@ -17,6 +19,19 @@ export interface NbdListener {
 /** A longer path would be cut off silently. */
 const socketPathBytesMax = process.platform === 'linux' ? 107 : 103
 const keepAliveMs = 30_000
+const packetBytesMax = 256 * 1024
+
+/** Makes large packets arrive in pooled buffers. Node would allocate a new buffer for every 64 KiB. */
+function poolPackets(socket: Socket): void {
+  let buffer = takeBuffer(packetBytesMax)
+  const callback = (count: number): boolean => {
+    const packet = buffer.subarray(0, count)
+    if (count < pooledPacketBytesMin) return socket.push(Buffer.from(packet))
+    buffer = takeBuffer(packetBytesMax)
+    return socket.push(packet)
+  }
+  setOnread(socket, { buffer: () => buffer, callback })
+}
 
 /** A killed process leaves its socket file behind. Any other file, and a socket that answers, stay. */
 async function removeStaleSocket(path: string): Promise<void> {
@@ -59,6 +74,7 @@ export async function listenNbd(
   const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs }
   const server = createServer(settings, (socket) => {
     const { remoteAddress, remotePort } = socket
+    if (scheme === 'nbd') poolPackets(socket)
     accept(socket, remoteAddress === undefined ? 'local' : addressOf(remoteAddress, remotePort ?? 0))
   })
   await bind(server, address).catch((error: unknown) => {

@@ -45,6 +45,22 @@ describe('NBD requests', function () {
     expect(volumes.calls.at(-1)).to.equal(`trim ${2 ** 40} ${2 ** 32 - 1}`)
   })
 
+  it('keeps the payloads of waiting writes intact while later packets reuse buffers', async () => {
+    const { volumes, attached } = await serve()
+    volumes.add('large', 8 * MiB)
+    const client = await attached('large')
+    const resume = volumes.hold('write')
+    const lengths = [1, 4096, 20_000, 200_000, MiB]
+    const payloads = [...lengths, ...lengths, ...lengths].map((length, at) => Buffer.alloc(length, at + 1))
+    let end = 0
+    const writes = payloads.map((data) => request(cmd.write, (end += data.length) - data.length, data.length, { data }))
+    client.socket.write(Buffer.concat(writes))
+    await turnsUntil(() => volumes.count('write') === writes.length)
+    resume()
+    for (let left = writes.length; left > 0; left--) expect((await client.reply()).error).to.equal(0)
+    expect((await client.call(cmd.read, 0, end)).data.subarray(8).equals(Buffer.concat(payloads))).to.equal(true)
+  })
+
   for (const command of ['write', 'trim', 'zero'] as const) {
     it(`answers a ${command} with FUA only after the flush, and other requests meanwhile`, async () => {
       const { volumes, attached } = await serve()

@@ -117,6 +117,7 @@ export class Reads {
       for (const table of region.tables) {
         gaps = cover(table, gaps, (index, from, to) => {
           const extent = table.extents[index] as TableExtent
+          table.slabs.isShared = true
           if (extent.bytes !== undefined) sources.memory.push(partOf(extent, from, to))
         })
       }

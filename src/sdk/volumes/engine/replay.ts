@@ -3,20 +3,12 @@
 import { emptyBytes } from '../../../base/bytes.ts'
 import { zeros } from '../../../core/volume/extents.ts'
 import { decodeIndex } from '../../../core/volume/format.ts'
-import { allocateUninitialized } from '../../../wire/byte-pool.ts'
 import { throwIfAborted } from '../../call/scope.ts'
 import type { Layer } from './layers.ts'
 import type { LogRecord, VolumeState } from './state.ts'
 
 const aheadRecords = 32
 const aheadBytes = 16 * 1024 * 1024
-
-/** A copy with a buffer of its own, so that it keeps no larger buffer alive. */
-export function ownCopy(bytes: Uint8Array): Uint8Array {
-  const copy = allocateUninitialized(bytes.length)
-  copy.set(bytes)
-  return copy
-}
 
 export async function replayLog(state: VolumeState): Promise<void> {
   const records = [...state.log]
@@ -48,7 +40,7 @@ function apply(state: VolumeState, record: LogRecord, bytes: Uint8Array): void {
       if ((region.layers.at(-1)?.sequence ?? 0) > record.sequence) return
       const position = extents.positionAt(index, from)
       const at = dataStart + position
-      state.put(region, from, to, position === zeros ? undefined : ownCopy(bytes.subarray(at, at + to - from)))
+      state.put(region, from, to, position === zeros ? undefined : bytes.subarray(at, at + to - from))
       record.uncovered.add(region)
     })
   }

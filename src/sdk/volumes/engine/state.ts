@@ -14,6 +14,7 @@ import type { DataObject, VolumeEnv } from '../object-port.ts'
 import { type IndexCache, type Layer, LayerReader } from './layers.ts'
 import { Region } from './region.ts'
 import type { Shortage } from './shortage.ts'
+import { copyFor, recycleSlabs } from './slabs.ts'
 import { Space } from './space.ts'
 import type { WriteBuffer } from './write-buffer.ts'
 
@@ -100,12 +101,15 @@ export class VolumeState {
     }
   }
 
-  /** Adds a write, or a trim without `bytes`, to the region's active table. */
+  /** Adds a copy of a write, or a trim without `bytes`, to the region's active table. */
   put(region: Region, start: number, end: number, bytes: Uint8Array | undefined): MemoryTable {
     this.readAhead.invalidate(start, end)
     const table = (region.active ??= new MemoryTable())
     this.buffered.add(region)
-    const added = table.put(start, end, bytes)
+    let added = 0
+    let at = start
+    if (bytes === undefined) added = table.put(start, end, undefined)
+    else for (const part of copyFor(table, bytes)) added += table.put(at, (at += part.length), part)
     this.memoryBytes += added
     this.env.buffer.count(added, 0)
     return table
@@ -142,6 +146,7 @@ export class VolumeState {
   spilled(region: Region, sequence: number): void {
     while (region.frozen[0] !== undefined && region.frozen[0].sequence <= sequence) {
       const { memoryBytes, trimmedBytes } = region.frozen[0].table
+      recycleSlabs(region.frozen[0].table)
       region.frozen.shift()
       region.trimmedBytes += trimmedBytes
       region.liveBytes = Math.max(0, region.liveBytes - trimmedBytes)

@@ -25,7 +25,6 @@ import { isFull } from '../outages.ts'
 import type { Layer } from './layers.ts'
 import type { Merges } from './merges.ts'
 import type { FrozenTable, Region } from './region.ts'
-import { ownCopy } from './replay.ts'
 import { SpillBatches } from './spill-batches.ts'
 import type { LogRecord, VolumeState } from './state.ts'
 import type { BufferUser } from './write-buffer.ts'
@@ -105,7 +104,7 @@ export class Writes implements BufferUser {
       for (let at = from; at < to; ) {
         const isWhole = bytes === undefined || to - at <= layerBytes
         const until = isWhole ? to : at - (at % layerBytes) + layerBytes
-        const part = bytes && ownCopy(bytes.subarray(at - start, until - start))
+        const part = bytes?.subarray(at - start, until - start)
         const tableBytes = (region.active?.memoryBytes ?? 0) + (part?.length ?? 0)
         if (tableBytes > tableShareMax * layerBytes) this.#spillInBackground(region)
         if (state.put(region, at, until, part).memoryBytes >= spillBytes) this.#spillInBackground(region)

@@ -66,6 +66,8 @@ export class Transmission {
   readonly #parts: TransmissionParts
   /** Cancels the requests of a client that has left. They may be waiting for the cluster, and hold shared memory. */
   readonly #limits: { readonly signal: AbortSignal }
+  /** By command. A lookup by labels would format them for each request. */
+  readonly #durations: (ReturnType<Metrics['histogram']> | undefined)[] = []
   /** Requests that hold memory, and how much. */
   #requests = 0
   #bytes = 0
@@ -194,8 +196,8 @@ export class Transmission {
       if (!limits.signal.aborted) metrics?.count('holdfast_nbd_errors_total', 1, { code: failure.code })
       this.#refuse(request, cost, refusalOf(failure))
     } finally {
-      const seconds = (performance.now() - startMs) / 1000
-      metrics?.histogram('holdfast_nbd_request_seconds', commandLabels.get(command)).observe(seconds)
+      this.#durations[command] ??= metrics?.histogram('holdfast_nbd_request_seconds', commandLabels.get(command))
+      this.#durations[command]?.observe((performance.now() - startMs) / 1000)
     }
   }
 

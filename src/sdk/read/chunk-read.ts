@@ -57,6 +57,8 @@ export interface ReadDeps extends StreamDeps {
   readonly stripes?: StripeDecoder
   /** How long a read waits for replicas that may come back. */
   readonly retryMs: number
+  /** Other ranges of the chunk will be read too, so they should all come from one replica. */
+  readonly prefersOneReplica?: boolean
 }
 
 interface Failures {
@@ -197,7 +199,8 @@ class ChunkRead implements WatchedRead, ReplicaOwner {
   }
 
   #pickNext(): Candidate | undefined {
-    return this.#policy.choice.pick(this.#where.candidates, this.#tried)
+    const chunk = this.#deps.prefersOneReplica === true ? this.#wanted.chunk.id : undefined
+    return this.#policy.choice.pick(this.#where.candidates, this.#tried, chunk)
   }
 
   #ask(candidate: Candidate, releaseSlot: Release): ReplicaRead {

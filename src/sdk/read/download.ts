@@ -24,6 +24,7 @@ import { locateAll } from './chunk-source.ts'
 import { changedIfGone, locatedBytes, type LocatedChunk } from './read-failures.ts'
 import type { Prefetch } from './prefetch.ts'
 import { Slice } from './slice.ts'
+import { SpanBuffer } from './span-buffer.ts'
 import { linkMates, type MemberSlice, SharedMembers } from './stripes/shared-members.ts'
 import type { StripeReads } from './stripes/stripe-reads.ts'
 import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
@@ -378,7 +379,7 @@ export async function downloadWhole(
   opened: OpenedManifest,
   span: Span,
   callLimits: CallLimits,
-  out: Uint8Array = allocateOutput(span.end - span.start),
+  out: SpanBuffer = new SpanBuffer(span.end - span.start, allocateOutput(span.end - span.start)),
   pageCheck?: PageCheck,
 ): Promise<Uint8Array> {
   let given = 0
@@ -386,19 +387,18 @@ export async function downloadWhole(
     // Blocks are decrypted in order, so that their sequence is checked.
     const { signal, timeoutMs } = callLimits
     for await (const piece of download(begin, opened, span, { signal, timeoutMs })) {
-      out.set(piece, given)
+      out.bytes.set(piece, given)
       given += piece.length
     }
-    return out
+    return out.bytes
   }
   const deps = begin()
   const placeOf: Placer = ({ at }) => {
     let next = at - span.start
     return (piece) => {
-      out.set(piece, next)
+      out.place(piece, next)
       next += piece.length
       deps.claim?.progress()
-      pieceMemory.giveBack(piece)
       given += piece.length
     }
   }
@@ -418,7 +418,7 @@ export async function downloadWhole(
     deps.claim?.end(true)
     deps.trace.over()
   }
-  return out
+  return out.bytes
 }
 
 /** Reads every slice of `span`, several at once. A failure cancels the others. */
@@ -429,7 +429,7 @@ async function readAll(
   callLimits: CallLimits,
   placeOf: Placer,
 ): Promise<void> {
-  const scope = new Scope(deps.env.clock, callLimits, 'get')
+  const scope = new Scope(deps.env.clock, callLimits, 'get', new LightSignal())
   const { signal } = scope
   const wanted = slicesOf(deps, opened, span, signal)
   const members = new SharedMembers(deps, signal)

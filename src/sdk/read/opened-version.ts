@@ -1,7 +1,7 @@
 /** What a get returns: one range of an opened version. */
 
 import { fromUtf8 } from '../../base/bytes.ts'
-import { type ByteRange, spanOfRange } from '../../core/object/range.ts'
+import { type ByteRange, type Span, spanOfRange } from '../../core/object/range.ts'
 import { StoreError } from '../../model/errors.ts'
 import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 import type { ObjectHead } from '../api/object-types.ts'
@@ -13,6 +13,7 @@ import type { PageCheck } from '../../core/volume/page-check.ts'
 import type { ReadClaim } from './claims.ts'
 import type { Prefetch } from './prefetch.ts'
 import { download, type DownloadDeps, downloadWhole, type OpenedObject, type Reading } from './download.ts'
+import { SpanBuffer } from './span-buffer.ts'
 
 /** Throws INVALID_ARGUMENT when `bytes` are not UTF-8 or too long for a string. */
 export function textOf(bytes: Uint8Array, doing: string): string {
@@ -61,7 +62,7 @@ export class OpenedVersion implements StoredVersion {
     const { record, manifest } = opened
     const { env, meta, streams, retryMs, budget, parts, stripes, claims, reports } = source.deps
     const span = spanOfRange(record.size, range)
-    const begin = (claim?: ReadClaim): Reading => ({
+    const begin = (claim?: ReadClaim, prefersOneReplica = false): Reading => ({
       env,
       meta,
       streams,
@@ -75,13 +76,14 @@ export class OpenedVersion implements StoredVersion {
       reports,
       bucket: record.bucket,
       trace: trace.part('read'),
+      prefersOneReplica,
     })
     const isRange = span.end - span.start < record.size
     const claimed = (idleMs: number = downloadClaimLimits.idleMs): Reading =>
       begin(claims.begin({ manifest: manifest.manifest, openedMs, isRange, idleMs }))
     const bytes = (): Promise<Uint8Array> => downloadWhole(claimed, manifest, span, source)
     this.#source = source
-    this.#begin = begin
+    this.#begin = () => begin(undefined, true)
     this.bucket = record.bucket
     this.key = record.key
     this.size = record.size
@@ -106,28 +108,20 @@ export class OpenedVersion implements StoredVersion {
     return (this.#head ??= headOf(this.#source.opened.entry, this.bucket))
   }
 
-  /** Fills `out` from offset `start`, which the caller has checked. Claims nothing. Static for the same reason as `dataKeyOf`. */
-  static readInto(version: OpenedVersion, start: number, out: Uint8Array): Promise<Uint8Array> {
-    const source = version.#source
-    return downloadWhole(version.#begin, source.opened.manifest, { start, end: start + out.length }, source, out)
-  }
-
   /**
-   * Like `readInto`, but moves no whole blocks if the bytes match `pageCheck`, which must come from verified data.
-   * Otherwise they are verified against the manifest as usual.
+   * Reads a span that the caller has checked, and claims nothing. The last user of the result may return it to
+   * `pieceMemory`. Static for the same reason as `dataKeyOf`.
+   *
+   * It moves no whole blocks if the bytes match `pageCheck`, which must come from verified data. Otherwise they are
+   * verified against the manifest as usual.
    */
-  static readChecked(
-    version: OpenedVersion,
-    start: number,
-    out: Uint8Array,
-    pageCheck: PageCheck,
-  ): Promise<Uint8Array> {
+  static readSpan(version: OpenedVersion, span: Span, pageCheck?: PageCheck): Promise<Uint8Array> {
     const source = version.#source
-    const span = { start, end: start + out.length }
+    const out = new SpanBuffer(span.end - span.start)
     return downloadWhole(version.#begin, source.opened.manifest, span, source, out, pageCheck)
   }
 
-  /** Claims the version for reads with `readInto`. */
+  /** Claims the version for reads with `readSpan`. */
   static claim(version: OpenedVersion, idleMs: number): ReadClaim {
     const { deps, opened } = version.#source
     const openedMs = deps.env.clock.monotonicMs()

@@ -7,6 +7,9 @@
  * times as loaded. Small reads that start together go to one disk if possible, which batches them and saves a sixth of
  * the cost.
  *
+ * A volume reads a chunk in many small ranges. They go to one preferred replica, so that only one node reads the chunk
+ * from its disk and caches it.
+ *
  * A disk that fails or goes silent is marked unavailable and tried last. One background probe at a time
  * detects its return. Invariant: the state is a few numbers per disk ever read.
  */
@@ -32,6 +35,9 @@ const loadMargin = 1.25
 /** Reads within `togetherMs` of each other share a disk, unless it has `togetherMax` more units queued than another. */
 const togetherMs = 0.2
 const togetherMax = 12
+/** A preferred replica is passed over if it is this many times as slow as another, or has this many more units queued. */
+const preferredCostFactor = 4
+const preferredBacklogMax = 48
 /** A read counts as one unit of work, plus one per this many bytes. */
 const weightBytes = 256 * 1024
 /** A disk counts as away after this much silence. A shorter one is common under load. */
@@ -69,6 +75,12 @@ function rankOf({ target, state }: Candidate, away: boolean): number {
   if (state !== 'current') return state === 'stale' || state === 'copying' ? 3 : 4
   if (away) return 2.5
   return target.health === 'up' ? 0 : target.health === 'suspected' ? 1 : 2
+}
+
+/** Rendezvous hashing: all clients prefer the same disk, and the loss of another replica does not change it. */
+function scoreOf(chunk: number, { target }: Candidate): number {
+  const mixed = Math.imul(chunk ^ Math.imul(target.disk, 0x9e3779b1), 0x85ebca6b)
+  return Math.imul(mixed ^ (mixed >>> 15), 0xc2b2ae35)
 }
 
 export class ReplicaChoice {
@@ -121,8 +133,11 @@ export class ReplicaChoice {
     return this.#cost(seen, nowMs) * (seen.waiting + 1) * (this.isFar(target) ? farFactor : 1)
   }
 
-  /** The next replica to read, excluding the disks in `tried`; undefined when none is left. */
-  pick(candidates: readonly Candidate[], tried: readonly number[]): Candidate | undefined {
+  /**
+   * The next replica to read, excluding the disks in `tried`; undefined when none is left. With the id of the `chunk`,
+   * its preferred replica comes first.
+   */
+  pick(candidates: readonly Candidate[], tried: readonly number[], chunk?: number): Candidate | undefined {
     let lowest = Number.POSITIVE_INFINITY
     let best: Candidate[] = []
     for (const candidate of candidates) {
@@ -138,10 +153,23 @@ export class ReplicaChoice {
     if (best.length < 2) return best[0]
     const near = this.#zone === '' ? best : best.filter(({ target }) => !this.isFar(target))
     const firsts = near.length > 0 ? near : best
-    const chosen = this.#withLast(firsts, nowMs) ?? this.#lessLoaded(best, firsts, nowMs)
+    const preferred = chunk === undefined ? undefined : this.#preferred(best, firsts, chunk, nowMs)
+    const chosen = preferred ?? this.#withLast(firsts, nowMs) ?? this.#lessLoaded(best, firsts, nowMs)
     this.#last.disk = chosen.target.disk
     this.#last.atMs = nowMs
     return chosen
+  }
+
+  #preferred(best: Candidate[], firsts: Candidate[], chunk: number, nowMs: number): Candidate | undefined {
+    const preferred = firsts.reduce((a, b) => (scoreOf(chunk, b) > scoreOf(chunk, a) ? b : a))
+    const seen = this.#seen(preferred.target)
+    const costMs = this.#cost(seen, nowMs)
+    for (const { target } of best) {
+      const other = this.#seen(target)
+      if (seen.waiting > other.waiting + preferredBacklogMax) return undefined
+      if (costMs > preferredCostFactor * this.#cost(other, nowMs)) return undefined
+    }
+    return preferred
   }
 
   #preferLocal(candidates: Candidate[], nowMs: number): Candidate[] {

@@ -4,7 +4,6 @@ import { concatBytes } from '../../base/bytes.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { volumesBucket as bucket } from '../../model/names.ts'
-import { pieceMemory } from '../../wire/byte-pool.ts'
 import type { CommitOperation } from '../api/types.ts'
 import { present } from '../call/required-fields.ts'
 import type { ObjectDeps, Objects } from '../objects.ts'
@@ -87,10 +86,7 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
       const opened = kept?.get(key) ?? (await get(key, signal))
       return (from, to, pageCheck) => {
         kept?.progress()
-        const out = pieceMemory.take(to - from)
-        return pageCheck
-          ? OpenedVersion.readChecked(opened, from, out, pageCheck)
-          : OpenedVersion.readInto(opened, from, out)
+        return OpenedVersion.readSpan(opened, { start: from, end: to }, pageCheck)
       }
     },
     keep: (keys, signal) => {

@@ -54,6 +54,30 @@ describe('replica choice', () => {
     }
   })
 
+  it('prefers the same replica of a chunk in every client, and each disk for a share of the chunks', () => {
+    const three = [replica(1), replica(2), replica(3)]
+    const disksOf = (choice: ReplicaChoice, candidates: Candidate[]): (number | undefined)[] =>
+      Array.from({ length: 300 }, (_, at) => choice.pick(candidates, [], 2 ** 40 + at)?.target.disk)
+    const disks = disksOf(create(), three)
+    expect(disksOf(create(), three.toReversed())).to.deep.equal(disks)
+    for (const disk of [1, 2, 3]) expect(disks.filter((one) => one === disk).length).to.be.within(75, 125)
+  })
+
+  const troubles: Record<string, (choice: ReplicaChoice, target: Target) => void> = {
+    'has failed': (choice, target) => choice.failed(target),
+    'is slow': (choice, target) => choice.over(target, 1, 100, true),
+    'has a backlog': (choice, target) => choice.asked(target, 100),
+  }
+  for (const [trouble, cause] of Object.entries(troubles)) {
+    it(`passes over a preferred replica that ${trouble}`, () => {
+      const choice = create()
+      const three = [replica(1), replica(2), replica(3)]
+      const preferred = choice.pick(three, [], 5) as Candidate
+      cause(choice, preferred.target)
+      expect(choice.pick(three, [], 5)).to.not.equal(preferred)
+    })
+  }
+
   it('spreads concurrent reads over equal disks, even when one is new', () => {
     const choice = create()
     const three = [replica(1), replica(2), replica(3)]

@@ -66,6 +66,24 @@ describe('local and exact reads', () => {
     expect(localReads).to.equal(4)
   })
 
+  it("take a volume's ranges of one chunk from one replica", async () => {
+    const asked = new Set<string>()
+    const localDisks: LocalDisks = {
+      has: () => true,
+      read: ({ diskId }) => {
+        asked.add(diskId)
+        return Promise.reject(new Error('the node must send the bytes'))
+      },
+    }
+    for (let clients = 0; clients < 8; clients++) {
+      const store = createClient({ ...cluster.process(gateway), localDisks }, { meta: ['m1:7400'] })
+      const opened = (await cluster.run(store.get('photos', 'cat'))) as OpenedVersion
+      const bytes = await cluster.run(OpenedVersion.readSpan(opened, { start: 0, end: 65_536 }))
+      expect(equalBytes(bytes, body.subarray(0, 65_536))).to.equal(true)
+    }
+    expect(asked.size).to.equal(1)
+  })
+
   it('tell a user with an access key no location', async () => {
     const credentials = await cluster.run(admin.access.users.add('ann', { policies: ['admin'] }))
     await expectBody(await openBeside({ tls: true, credentials }))
@@ -97,8 +115,8 @@ describe('local and exact reads', () => {
     const sums = new Uint8Array(8)
     simHasher.sumInto(expected, sums, 0)
     const opened = await openBeside(gateway)
-    const out = new Uint8Array(expected.length)
-    return cluster.run(OpenedVersion.readChecked(opened, from, out, { pageBytes: 4096, sums }))
+    const span = { start: from, end: from + expected.length }
+    return cluster.run(OpenedVersion.readSpan(opened, span, { pageBytes: 4096, sums }))
   }
 
   for (const isCorrupt of [false, true]) {

@@ -231,6 +231,10 @@ describes files, units and profiles. The default and the range are in parenthese
         ['`HOLDFAST_S3_ENDPOINT`', 'in `share` and the console: the URL of the S3 gateway, for presigned links'],
         ['`HOLDFAST_WEBHOOK_SECRET`', 'in `webhook add`: the signing secret'],
         ['`HOLDFAST_LANE`', '`off`: the process uses gRPC instead of the [TCP lane](../formats/lane.md)'],
+        [
+          '`HOLDFAST_SOCKET_DIR`',
+          'an absolute path for the [Unix sockets](../formats/lane.md#unix-socket) of one machine, or `off`; `server` defaults to a directory in `TMPDIR`',
+        ],
       ],
     ),
   ])

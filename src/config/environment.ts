@@ -18,12 +18,15 @@ export const serverSearchVariable = 'HOLDFAST_SERVER_SEARCH'
 export const coresVariable = 'HOLDFAST_CORES'
 /** The signing secret for `holdfast webhook add`. */
 export const webhookSecretVariable = 'HOLDFAST_WEBHOOK_SECRET'
+/** The directory of the Unix sockets between the processes of one machine, or `off`. */
+export const socketDirectoryVariable = 'HOLDFAST_SOCKET_DIR'
 /** Variables that are not node options. */
 const otherVariables = [
   'HOLDFAST_LANE',
   'HOLDFAST_PROFILE',
   serverSearchVariable,
   coresVariable,
+  socketDirectoryVariable,
   caVariable,
   accessKeyVariable,
   secretKeyVariable,

@@ -3,6 +3,7 @@
  * nodes need are in main/node/listen.ts.
  */
 
+import { socketDirectoryVariable } from '../config/environment.ts'
 import { parseBoolean } from '../config/units.ts'
 import type { Env } from '../ports/env.ts'
 import type { LogFields } from '../ports/log.ts'
@@ -30,6 +31,12 @@ export const lane: boolean = parseBoolean(process.env['HOLDFAST_LANE'] ?? '') !=
 /** The nodes that share this process. Its clients call them without a socket. */
 export const inProcess: InProcessServers | undefined = lane ? new Map() : undefined
 
+/** Where the nodes of this machine have their Unix sockets. `holdfast server` sets it while it starts. */
+export function socketDirectory(): string | undefined {
+  const directory = process.env[socketDirectoryVariable] ?? ''
+  return lane && directory.startsWith('/') ? directory : undefined
+}
+
 export interface NodeEnvOptions extends WithTasks {
   /** Events below this level are dropped; default `info`. */
   readonly level?: LogLevel
@@ -56,7 +63,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
     watchActivity(({ delayMs }) => delay.observe(delayMs / 1000))
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
-  const dialing = { log, lane, inProcess, security: options.clientSecurity }
+  const dialing = { log, lane, inProcess, socketDirectory: socketDirectory(), security: options.clientSecurity }
   const by = options.fields?.['by']
   const clock = createNodeClock()
   return {

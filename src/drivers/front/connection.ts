@@ -14,6 +14,7 @@ export interface Allowance {
 }
 
 export class Connection {
+  /** Or the Unix socket to which a lane has moved. */
   readonly tcp: Socket
   /** The socket that the protocol uses: `tcp`, or the TLS socket over it. */
   socket: Socket
@@ -21,7 +22,7 @@ export class Connection {
   /** `host:port` */
   readonly peer: string
   /** Undefined until the first byte has arrived. */
-  transport: 'plain' | 'tls' | undefined
+  transport: 'plain' | 'tls' | 'unix' | undefined
   /** Set after the TLS handshake. */
   tls: SecureConnection | undefined
   /** The caller's verified certificate. */
@@ -36,11 +37,18 @@ export class Connection {
   /** Called when the limits for unauthenticated connections stop applying to an open connection. */
   onUnlimited: () => void = () => undefined
 
-  constructor(tcp: Socket) {
+  /** `origin` is the TLS connection from which the caller has moved to a Unix socket. It keeps that identity. */
+  constructor(tcp: Socket, origin?: Connection) {
     this.tcp = tcp
     this.socket = tcp
-    this.host = tcp.remoteAddress ?? 'unknown'
-    this.peer = `${this.host}:${tcp.remotePort}`
+    this.host = origin?.host ?? tcp.remoteAddress ?? 'unknown'
+    this.peer = origin?.peer ?? `${this.host}:${tcp.remotePort}`
+    if (origin === undefined) return
+    this.transport = 'unix'
+    this.tls = origin.tls
+    this.certificate = origin.certificate
+    this.refusal = origin.refusal
+    this.isAuthenticated = origin.isAuthenticated
   }
 
   destroy(): void {

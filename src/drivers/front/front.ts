@@ -7,13 +7,14 @@
  */
 
 import type { Http2Server, Http2Session } from 'node:http2'
-import type { Socket } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
 import { peerTimeout } from '../system/clock.ts'
 import type { StoreError } from '../../model/errors.ts'
 import { answerToHttp1 } from '../grpc/compat.ts'
 import type { PartialBudget } from '../grpc/request-memory.ts'
 import { encodeWelcome } from '../lane/frames.ts'
 import { type LaneHandler, startLane } from '../lane/server.ts'
+import { UnixListener, type UnixSocketOptions } from '../lane/unix-socket.ts'
 import { alpn } from '../tls/peer.ts'
 import type { ServerSecurity } from '../tls/types.ts'
 import { Connection } from './connection.ts'
@@ -33,6 +34,8 @@ export interface FrontOptions {
   readonly httpPort?: number
   /** False: streams come by gRPC only; for tests and comparisons. */
   readonly lane?: boolean
+  /** Lets the nodes and services of this machine move their lanes from TLS to a Unix socket. */
+  readonly unixSocket?: UnixSocketOptions | undefined
   /** Other limits for unauthenticated connections; for tests. */
   readonly unauthenticated?: Partial<UnauthenticatedLimits>
 }
@@ -44,6 +47,7 @@ export class Front {
   readonly #httpPort: number | undefined
   readonly #handshakeMs: number
   readonly #tls: TlsFront | undefined
+  readonly #unix: UnixListener | undefined
   /** The HTTP/2 server's own listeners of 'connection'. */
   readonly #listeners: ReturnType<Http2Server['listeners']>
   /** Connections that HTTP/2 does not know. The server cannot close while any is open. */
@@ -55,7 +59,7 @@ export class Front {
     lanes: ReadonlyMap<string, LaneHandler>,
     budget: PartialBudget,
     onBroken: (error: Error) => void,
-    { security, onRefused, httpPort, lane, unauthenticated }: FrontOptions,
+    { security, onRefused, httpPort, lane, unixSocket, unauthenticated }: FrontOptions,
   ) {
     const limits = { ...unauthenticatedLimits, ...unauthenticated }
     const protocols = lane === false ? [alpn.http2] : [alpn.lane, alpn.http2]
@@ -65,6 +69,8 @@ export class Front {
     this.#httpPort = httpPort
     this.#handshakeMs = limits.handshakeMs
     this.#tls = security && new TlsFront({ security, protocols, limits, onBroken, onRefused })
+    const { port } = server.address() as AddressInfo
+    this.#unix = security && unixSocket && new UnixListener(unixSocket, port, connectionsMax)
     this.#listeners = server.listeners('connection')
     server.maxConnections = connectionsMax + (security === undefined ? 0 : limits.connections)
     if (security === undefined && lane === false) return
@@ -78,8 +84,8 @@ export class Front {
     return session && this.#bySession.get(session)
   }
 
-  #accept(tcp: Socket): void {
-    const connection = new Connection(tcp)
+  #accept(tcp: Socket, origin?: Connection): void {
+    const connection = new Connection(tcp, origin)
     // Not an idle timeout, which a trickle of bytes would extend.
     const timer = peerTimeout(this.#handshakeMs, () => connection.destroy())
     this.#own.add(connection)
@@ -93,9 +99,14 @@ export class Front {
     }
     this.#tls?.accepted(connection)
     sniff(tcp, (protocol, bytes) => {
+      if (origin !== undefined) return route(protocol.name === 'lane' ? protocol : { name: 'invalid' }, bytes)
       if (protocol.name === 'tls' && this.#tls?.speaksTls === true) {
         tcp.unshift(bytes)
-        this.#tls.secure(connection, () => sniff(connection.socket, route))
+        this.#tls.secure(connection, (socket) => {
+          // Other callers stay where the limits for unauthenticated connections apply.
+          if (connection.tls?.node !== undefined) this.#unix?.expect(socket, (unix) => this.#accept(unix, connection))
+          sniff(socket, route)
+        })
         return
       }
       this.#tls?.plain(connection)
@@ -148,6 +159,11 @@ export class Front {
     // There is no session for a TLS client that did not ask for h2.
     this.#server.off('session', adopt)
     return started
+  }
+
+  /** Resolves when the lanes on the Unix socket have ended. */
+  async closeUnixSocket(): Promise<void> {
+    await this.#unix?.close()
   }
 
   /** Breaks the connections that are not HTTP/2 sessions. */

@@ -72,7 +72,7 @@ export class TlsFront {
       this.#queue.delete(connection)
       this.#unauthenticated.remove(connection)
     })
-    if (this.isRequired) this.#unauthenticated.add(connection)
+    if (this.isRequired && !connection.isAuthenticated) this.#unauthenticated.add(connection)
   }
 
   /** The connection does not start with a TLS handshake. */
@@ -89,13 +89,13 @@ export class TlsFront {
   }
 
   /** Runs the handshake, whose first bytes were put back into the socket. Calls `secured` if it succeeds. */
-  secure(connection: Connection, secured: () => void): void {
+  secure(connection: Connection, secured: (socket: TLSSocket) => void): void {
     connection.transport = 'tls'
     this.#unauthenticated.add(connection)
     this.#handshakes.set(connection.tcp, (socket) => {
       connection.socket = socket
       this.#identify(connection, socket)
-      secured()
+      secured(socket)
     })
     this.#queue.add(connection)
     this.#schedule()

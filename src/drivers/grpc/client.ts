@@ -54,6 +54,8 @@ export interface GrpcClientOptions {
   readonly openMs?: number
   /** False: everything goes over gRPC; for tests and comparisons. */
   readonly lane?: boolean
+  /** Where the nodes of this machine have their Unix sockets. */
+  readonly socketDirectory?: string | undefined
   /** These servers are called without a socket. */
   readonly inProcess?: InProcessServers | undefined
 }
@@ -108,7 +110,7 @@ class GrpcClientDriver implements NetClient {
 
   constructor(options: GrpcClientOptions) {
     this.#openMs = options.openMs ?? openMsDefault
-    this.#dialer = options.security && new Dialer(options.security, this.#openMs)
+    this.#dialer = options.security && new Dialer(options.security, this.#openMs, options.socketDirectory)
     this.#bare = new BareConnections(options.windows ?? processWindows, this.#dialer)
     this.#lane = options.lane ?? true
   }

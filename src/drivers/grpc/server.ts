@@ -186,15 +186,13 @@ class GrpcServerDriver implements GrpcServer {
   async close(graceMs: number): Promise<void> {
     this.setServing(false)
     this.#health.close()
-    const inProcess = this.#inProcess?.close(graceMs)
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(() => this.#sessions?.destroyAll(), graceMs)
-      this.#server.tryShutdown(() => {
-        clearTimeout(timer)
-        resolve()
-      })
-    })
-    await inProcess
+    const timer = setTimeout(() => this.#sessions?.destroyAll(), graceMs)
+    await Promise.all([
+      this.#inProcess?.close(graceMs),
+      this.#sessions?.closeUnixSockets(),
+      new Promise((resolve) => this.#server.tryShutdown(resolve)),
+    ])
+    clearTimeout(timer)
   }
 }
 

@@ -172,6 +172,8 @@ function http2ServersOf(server: Server): Http2Server[] {
 export interface ServerSessions {
   /** Breaks every connection. grpc-js's forceShutdown does so only while its channelz bookkeeping is on. */
   destroyAll(): void
+  /** Resolves when their connections, which grpc-js does not know, have ended. */
+  closeUnixSockets(): Promise<unknown>
 }
 
 /** Handles a stream that bypasses grpc-js. Reports the buffered bytes of a partial message to `holds`. */
@@ -280,6 +282,7 @@ export function attachWindows(
     })
   }
   return {
+    closeUnixSockets: () => Promise.all(fronts.map((front) => front.closeUnixSocket())),
     destroyAll: () => {
       for (const session of open) session.destroy()
       for (const front of fronts) front.destroyAll()

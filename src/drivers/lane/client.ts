@@ -6,7 +6,6 @@
  */
 
 import { connect } from 'node:net'
-import type { TLSSocket } from 'node:tls'
 import { peerTimeout, processClock } from '../system/clock.ts'
 import { splitAddress } from '../../model/address.ts'
 import type { StoreError } from '../../model/errors.ts'
@@ -62,7 +61,7 @@ export function connectLane(
   let cancel = dialer.dial(target, {
     failed: (error) => outcome.unreachable(errorOfDial(error, doing)),
     connected: (dialed) => {
-      if ((dialed.socket as Partial<TLSSocket>).alpnProtocol === alpn.http2) {
+      if (dialed.protocol === alpn.http2) {
         dialed.socket.destroy()
         outcome.refused()
       } else cancel = greet(method, doing, outcome, (reader) => adopt(dialed, reader))
@@ -91,7 +90,7 @@ function connectPlain(address: string, reader: SocketReader): Dialed {
 function adopt(dialed: Dialed, reader: SocketReader): Dialed {
   dialed.tcp.setKeepAlive(true, keepaliveMs)
   const socket = readInto(dialed.socket, reader)
-  return { socket, tcp: dialed.socket === dialed.tcp ? socket : dialed.tcp }
+  return { ...dialed, socket, tcp: dialed.socket === dialed.tcp ? socket : dialed.tcp }
 }
 
 type Opener = (reader: SocketReader) => Dialed
@@ -143,7 +142,7 @@ function greet(method: LaneTarget, doing: string, outcome: LaneOutcome, open: Op
     if (welcome.length > welcomeBytes) stream.reader.take(welcome.subarray(welcomeBytes))
   }
   const { reader } = stream
-  const { socket, tcp } = open({
+  const { socket, tcp, protocol } = open({
     next: () => reader.next(),
     got: (count) => {
       if (state === 'open') reader.got(count)
@@ -172,7 +171,7 @@ function greet(method: LaneTarget, doing: string, outcome: LaneOutcome, open: Op
     timer.cancel()
     helloMs = performance.now()
     // A peer that chose the lane in its TLS handshake is only slow, and a fallback would cost it another handshake.
-    timer = peerTimeout((socket as Partial<TLSSocket>).alpnProtocol === alpn.lane ? connectMs : welcomeMs, refuse)
+    timer = peerTimeout(protocol === alpn.lane ? connectMs : welcomeMs, refuse)
     state = 'greeting'
     socket.write(encodeHello(method.path, method.metadata))
   }

@@ -85,9 +85,9 @@ export function startLane(
     probedMs = performance.now()
     stream.probe()
   }
-  const { allowance, tls } = connection
+  const { allowance, transport } = connection
   const socket: Socket = readInto(connection.socket, observed(stream.reader, afterRead))
-  const tcp = tls === undefined ? socket : connection.tcp
+  const tcp = transport === 'tls' ? connection.tcp : socket
   connection.socket = socket
   allowance?.streams(1)
   stream.attach(socket)

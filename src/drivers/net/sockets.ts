@@ -11,7 +11,8 @@ import { Socket, type SocketConstructorOpts } from 'node:net'
 export function reset(socket: Socket, tcp: Socket): void {
   // libuv refuses a reset during a shutdown, and the descriptor would stay open.
   const isShuttingDown = socket.writableEnded && socket.writableLength === 0 && !socket.writableFinished
-  if (!isShuttingDown && !tcp.destroyed) tcp.resetAndDestroy()
+  // A Unix socket has no port and no reset.
+  if (!isShuttingDown && !tcp.destroyed && tcp.localPort !== undefined) tcp.resetAndDestroy()
   socket.destroy()
 }
 

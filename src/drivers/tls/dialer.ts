@@ -3,7 +3,8 @@
  *
  * Invariants: the caller gets a TLS socket only after the chain, the host name and the server's role are verified. It
  * gets a plain socket only if the client allows that and the peer answered the handshake with something other than
- * TLS. Nothing about a peer is remembered. A connection is closed when it would no longer be opened.
+ * TLS. It gets a Unix socket only to a peer that was verified over TLS.
+ * Nothing about a peer is remembered. A connection is closed when it would no longer be opened.
  */
 
 import type { X509Certificate } from 'node:crypto'
@@ -23,6 +24,8 @@ import {
   sessionTokenHeader,
 } from '../../model/access/security.ts'
 import { every } from '../system/shared-timer.ts'
+import { dialUnixSocket } from '../lane/unix-socket.ts'
+import { reset } from '../net/sockets.ts'
 import { DialAttempts } from './dial-attempts.ts'
 import { dnsName, hostsOf, namesHost } from './identity.ts'
 import { Peer, printable, recheckMs } from './peer.ts'
@@ -49,9 +52,11 @@ export interface DialTarget {
 }
 
 export interface Dialed {
-  /** A TLSSocket, or `tcp` itself after a fallback to plain text. */
+  /** A TLSSocket, or `tcp` itself after a fallback to plain text. Both are the Unix socket of a lane that has moved. */
   readonly socket: Socket
   readonly tcp: Socket
+  /** The ALPN name that the peer chose. */
+  readonly protocol?: string | undefined
 }
 
 /** Exactly one method is called, after `dial` has returned, unless the attempt is cancelled. */
@@ -153,6 +158,7 @@ export function keyHeaders(security: ClientSecurity, path: string): Readonly<Rec
 
 export class Dialer {
   readonly #security: ClientSecurity
+  readonly #socketDirectory: string | undefined
   #context: { readonly material: TlsMaterial; readonly context: SecureContext } | undefined
   readonly #attempts: DialAttempts<Dialed>
   /** The peer is undefined for plain text. */
@@ -160,7 +166,8 @@ export class Dialer {
   #stopRechecks: (() => void) | undefined
 
   /** `timeoutMs` limits a whole attempt. */
-  constructor(security: ClientSecurity, timeoutMs: number) {
+  constructor(security: ClientSecurity, timeoutMs: number, socketDirectory?: string) {
+    this.#socketDirectory = socketDirectory
     this.#security = security
     this.#attempts = new DialAttempts(timeoutMs)
   }
@@ -242,8 +249,18 @@ export class Dialer {
     const sentMs = performance.now()
     await ready(socket, 'secureConnect', signal)
     processClock.observed?.observe(performance.now() - sentMs)
-    this.#watch(socket, verifyServer(socket, target, material))
-    return { socket, tcp }
+    const peer = verifyServer(socket, target, material)
+    const protocol = socket.alpnProtocol || undefined
+    this.#watch(socket, peer)
+    const directory = material.own && this.#socketDirectory
+    const unix = directory === undefined ? undefined : await dialUnixSocket(directory, socket)
+    if (unix === undefined) {
+      if (socket.destroyed) throw systemError('ECONNRESET')
+      return { socket, tcp, protocol }
+    }
+    this.#watch(unix, peer)
+    reset(socket, tcp)
+    return { socket: unix, tcp: unix, protocol }
   }
 
   #watch(socket: Socket, peer: Peer | undefined): void {

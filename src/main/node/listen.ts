@@ -6,7 +6,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
 import { listenAdmin } from '../../drivers/http/http-admin.ts'
 import type { HttpServer } from '../../drivers/http/http-listen.ts'
-import { inProcess, lane } from '../compose.ts'
+import { inProcess, lane, socketDirectory } from '../compose.ts'
 import type { SecuredEnv } from './node-env.ts'
 
 /** Attempts to find a free pair for port 0. */
@@ -47,6 +47,9 @@ async function bindPair(
     cluster,
     security: security && { server: security, metricsToken, audit: env.security?.audit },
   })
+  const directory = socketDirectory()
+  const onUnavailable = ({ message: reason }: Error): void =>
+    env.log.info('no Unix socket, local lanes use TLS', { reason })
   const server = createGrpcServer({
     ...(security && { security }),
     onRefused: (from, { code }) =>
@@ -56,6 +59,7 @@ async function bindPair(
     ready: () => notReady() === undefined,
     httpPort: admin.port,
     lane,
+    unixSocket: directory === undefined ? undefined : { directory, onUnavailable },
     inProcess: env.sharesProcess === true ? inProcess : undefined,
   })
   try {

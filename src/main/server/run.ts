@@ -26,6 +26,7 @@ import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
 import type { RunNodes } from './archive-restore/command.ts'
 import { lockDirectory } from './checks/directory-lock.ts'
+import { chooseSocketDirectory } from './checks/socket-directory.ts'
 import { type CheckedStart, checkStart, takeEnvironment } from './checks/start.ts'
 import { sizeThreadPool } from './checks/thread-pool.ts'
 import { composeMachine, type MachineContext, type MachineStart } from './machine-parts.ts'
@@ -171,7 +172,9 @@ export async function runServer(start: Start): Promise<void> {
   await sizeThreadPool(values, Boolean(environment[tokenVariable]))
   checkRestoreFlags(values)
   if (switchOf(values, 'restore')) return restore(start, environment, stopping.signal)
-  await lockDirectory(await followLinks(directoryOf(values)))
+  const dir = await followLinks(directoryOf(values))
+  await lockDirectory(dir)
+  chooseSocketDirectory(dir)
   const alerter = alerterOf(start)
   // The members must hear of a planned stop while they still run.
   start.stopped.then(() => alerter.stop()).catch(() => undefined)

@@ -10,7 +10,7 @@ import type { TlsMaterial } from '../../../src/drivers/tls/types.ts'
 import { splitAddress } from '../../../src/model/address.ts'
 import type { Duplex } from '../../../src/ports/net.ts'
 import { expired, type TestAuthority, testAuthority } from '../../support/certificates.ts'
-import { bulkMethod, type Route, until } from '../grpc/kit.ts'
+import { bulkMethod, type Route, unixRoute, until } from '../grpc/kit.ts'
 import { echo, failureOf, hold, methodOf, Network, TestSecurity, type Way, ways } from './kit.ts'
 
 const key = { accessKeyId: 'HFKEY', secretAccessKey: 'good' }
@@ -18,6 +18,7 @@ const tomorrow = { notBeforeMs: Date.now() + 86_400_000, notAfterMs: Date.now() 
 
 describe('TLS in the network drivers', () => tlsContract({}, ways))
 describe('the rules of TLS within one process', () => tlsContract({ inProcess: new Map() }, ['unary', 'frequent']))
+describe('the rules of TLS on a Unix socket', () => tlsContract(unixRoute(), ['lane']))
 
 function tlsContract(route: Route, tested: readonly Way[]): void {
   const network = new Network(route)

@@ -12,7 +12,9 @@ import { type ErrorCode, errorTable, StoreError } from '../../../src/model/error
 import { limits } from '../../../src/model/limits.ts'
 import type { Duplex } from '../../../src/ports/net.ts'
 import { storageMethods } from '../../../src/wire/methods.ts'
-import { bulkMethod, bytesMethod, createKit, type Kit, type Route, until } from './kit.ts'
+import { bulkMethod, bytesMethod, createKit, type Kit, type Route, unixRoute, until } from './kit.ts'
+import { TestSecurity } from '../front/kit.ts'
+import { testAuthority } from '../../support/certificates.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
 import { failureOf } from '../../support/outcomes.ts'
 
@@ -170,11 +172,18 @@ describe('grpc drivers', () => {
     })
   }
 
+  const unixSockets = unixRoute()
+  async function unix(): Promise<Route> {
+    const security = new TestSecurity(await (await testAuthority()).material('storage', 's1'))
+    return { ...unixSockets, security: Object.assign(security, { allowsPlainText: () => false }) }
+  }
+
   const ways = [
     { way: 'of small messages', pipe, lane: true },
     { way: 'of frequent messages on the lane', pipe: { ...pipe, frequent: true }, lane: true },
     { way: 'of bulk on the lane', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: true },
     { way: 'of bulk over gRPC', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: false },
+    { way: 'of bulk on a Unix socket', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: true, route: unix },
     { way: 'of messages in one process', pipe, lane: true, route: inProcess },
     { way: 'of bulk in one process', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: true, route: inProcess },
   ]

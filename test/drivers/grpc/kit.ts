@@ -1,5 +1,10 @@
 /** A server and a client of the real drivers on a free loopback port, torn down after each test. */
 
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { createGrpcClient, type GrpcClientOptions } from '../../../src/drivers/grpc/client.ts'
 import { createGrpcServer, type GrpcServer, type GrpcServerOptions } from '../../../src/drivers/grpc/server.ts'
 import { createTextMetrics, type TextMetrics } from '../../../src/drivers/telemetry/metrics-text.ts'
@@ -48,7 +53,15 @@ export interface Kit {
 }
 
 /** Options of a server and its client that choose the path between them. */
-export type Route = Pick<GrpcServerOptions, 'inProcess' | 'security'> & Pick<GrpcClientOptions, 'security'>
+export type Route = Pick<GrpcServerOptions, 'inProcess' | 'security' | 'unixSocket'> &
+  Pick<GrpcClientOptions, 'security' | 'socketDirectory'>
+
+/** Lanes move to Unix sockets in a new directory, which is removed after the calling suite. */
+export function unixRoute(): Route & { readonly socketDirectory: string } {
+  const directory = join(tmpdir(), `hf-${randomBytes(6).toString('hex')}`)
+  after(() => rmSync(directory, { recursive: true, force: true }))
+  return { socketDirectory: directory, unixSocket: { directory, onUnavailable: assert.ifError } }
+}
 
 /** A fresh server and client. */
 export function createKit(bulkPaths: readonly string[] = [], lane = true, route: Route = {}): Kit {

@@ -8,6 +8,7 @@
 import type { Socket } from 'node:net'
 import type { StoreError } from '../../model/errors.ts'
 import type { DuplexCodec, FrameStream } from '../net/duplex.ts'
+import { writeNow } from '../net/sockets.ts'
 import { limits } from '../../model/limits.ts'
 import type { BulkCodec, Method } from '../../ports/net.ts'
 import { every } from '../system/shared-timer.ts'
@@ -139,7 +140,15 @@ export class LaneStream implements FrameStream<LaneFrame> {
     if (this.#dropped || socket === undefined) return
     this.#queue = []
     const pieces = encodeFrames(queue, this.#ending)
-    const last = pieces.pop()
+    let last = pieces.pop()
+    if (last !== undefined && pieces.length === 0 && !this.#ending) {
+      const written = writeNow(socket, last)
+      if (written === last.length) {
+        for (const { callback } of queue) callback(undefined)
+        return
+      }
+      if (written > 0) last = last.subarray(written)
+    }
     if (pieces.length > 0) socket.cork()
     for (const piece of pieces) socket.write(piece)
     if (last !== undefined) {

@@ -89,6 +89,8 @@ export interface ExtentFiles {
    * has plenty. Returns false while inodes are scarce. Absent if there is no such limit.
    */
   balanceInodes?(): Promise<boolean>
+  /** A value that changes when a file is added, removed or renamed, as far as the directory's times show that. */
+  namesStamp?(): Promise<string | undefined>
   /** Memory that the direct path can write from: page-aligned, `size` bytes. */
   arena(size: number): Uint8Array
   /** Uninitialised read memory; zeroing would cost as much as the read. If absent, any memory works. */

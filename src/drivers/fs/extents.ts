@@ -380,6 +380,10 @@ export async function openExtentFiles(directory: string, { isSequential = false 
         throw error instanceof StoreError ? error : fileError(error, `write ${path}`)
       }
     },
+    namesStamp: async () => {
+      const found = await stat(directory).catch(() => undefined)
+      return found && `${found.dev} ${found.ino} ${found.mtimeMs} ${found.ctimeMs}`
+    },
     balanceInodes: inodeBallast(directory),
     scratch: (size) => pieceMemory.take(size),
     ...(direct ? { directScratch: (size) => pieceMemory.takeAligned(size, alignedMemory) } : {}),

@@ -371,6 +371,7 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
   const holesOf = files.holesOf?.bind(files)
   const ballast = files.ballast?.bind(files)
   const balanceInodes = files.balanceInodes?.bind(files)
+  const namesStamp = files.namesStamp?.bind(files)
   const scratch = files.scratch?.bind(files)
   const directScratch = files.directScratch?.bind(files)
   return {
@@ -401,6 +402,7 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
             ),
         }),
     ...(balanceInodes === undefined ? {} : { balanceInodes: () => look('inodes', balanceInodes) }),
+    ...(namesStamp && { namesStamp: () => look('names', namesStamp) }),
     ...(scratch === undefined ? {} : { scratch }),
     ...(directScratch === undefined ? {} : { directScratch }),
     alignment: files.alignment,

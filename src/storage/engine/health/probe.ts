@@ -19,6 +19,9 @@ import { readIdentity } from '../recovery/identity-file.ts'
 import type { OpenDisk } from '../parts.ts'
 import { Watchdog } from './watchdog.ts'
 
+/** In an unchanged directory, one in this many probes checks each open extent. Some filesystems keep no directory times. */
+const unchangedProbes = 12
+
 export interface ProbeParts extends Pick<OpenDisk, 'path' | 'deps' | 'gate' | 'sum' | 'work'> {
   readonly diskId: string
   readonly table: ExtentTable
@@ -36,6 +39,8 @@ export class Probe {
   readonly #watchdog: Watchdog
   #timer: Timer | undefined
   #stopped = false
+  /** The directory's last stamp, and how many probes have found all names in order with it. */
+  #names: { readonly stamp: string | undefined; readonly probes: number } | undefined
 
   constructor(parts: ProbeParts) {
     this.#parts = parts
@@ -131,8 +136,8 @@ export class Probe {
    * turns read-only, so that the file no longer changes and can be written back.
    */
   async #checkExtents(): Promise<void> {
-    const { gate, table } = this.#parts
-    const unlinked = await table.unlinked(() => this.#watchdog.progressed())
+    const { gate } = this.#parts
+    const unlinked = await this.#unlinked()
     const [first, ...others] = unlinked
     if (first === undefined) return
     const what = others.length === 0 ? `extent ${first} was` : `extent ${first} and ${others.length} others were`
@@ -143,6 +148,18 @@ export class Probe {
     let written = 0
     for (const sequence of unlinked) if (await this.#writeBack(sequence)) written++
     if (written === unlinked.length) gate.updateReason(`${what} removed by another program, and written back`)
+  }
+
+  /** A disk with data has hundreds of open extents, and checking each would be most of an idle node's work. */
+  async #unlinked(): Promise<number[]> {
+    const { deps, table } = this.#parts
+    const stamp = deps.extents.namesStamp && (await this.#step(deps.extents.namesStamp()))
+    const probes = stamp !== undefined && stamp === this.#names?.stamp ? this.#names.probes : 0
+    // A new stamp is checked twice, because two changes in quick succession may get the same time.
+    const isDue = probes === 0 || probes % unchangedProbes === 1
+    const unlinked = isDue ? await table.unlinked(() => this.#watchdog.progressed()) : []
+    this.#names = { stamp, probes: probes + 1 }
+    return unlinked
   }
 
   async #writeBack(sequence: number): Promise<boolean> {

@@ -51,6 +51,28 @@ async function start() {
 }
 
 describe('the probe of an idle disk', () => {
+  for (const [when, quietMs, nextStamp, probes] of [
+    ['at once if the directory shows a change', 20_000, 'b', 1],
+    ['at once if it shares the time of an earlier change', 5000, 'a', 1],
+    ['after a minute if the directory keeps no times', 10_000, 'a', 12],
+  ] as const) {
+    it(`finds a removed extent ${when}`, async () => {
+      const world = new DiskWorld()
+      const { deps, clock } = world
+      let stamp = 'a'
+      const extents = { ...deps.extents, namesStamp: async () => stamp }
+      const disk = await openDisk({ ...deps, extents }, world.options)
+      await put(disk, 1, content(1, 100_000))
+      await pass(clock, quietMs)
+      world.extents.files.clear()
+      stamp = nextStamp
+      await pass(clock, (probes - 1) * 5000)
+      expect(disk.status().state).to.equal('ok')
+      await pass(clock, 5000)
+      expect(disk.status().reason).to.include('removed or replaced')
+    })
+  }
+
   for (const step of steps) {
     for (const [name, fault] of Object.entries({ 'an error': failing('EIO'), 'a hang': hanging })) {
       it(`fails the disk within 30 s of its last success after ${name} at the step "${step}"`, async () => {

@@ -11,6 +11,7 @@ import {
   rename,
   rm,
   statfs,
+  utimes,
   writeFile,
 } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -108,7 +109,13 @@ describe('extent files on a real filesystem', () => {
       await rename(extentPathOf(directory, 2, 'log'), extentPathOf(directory, 1, 'log'))
       expect(await replaced.hasName?.()).equal(false)
       expect(await removed.hasName?.()).equal(true)
+      // The removal may otherwise get the time of the rename.
+      await utimes(directory, 1, 1)
+      const stamp = await files.namesStamp?.()
+      await removed.write(files.arena(4096), 0)
+      expect(await files.namesStamp?.()).equal(stamp)
       await rm(extentPathOf(directory, 1, 'log'))
+      expect(await files.namesStamp?.()).not.equal(stamp)
       expect(await removed.hasName?.()).equal(false)
       for (const file of [replaced, removed]) await file.close()
     } finally {

@@ -9,6 +9,8 @@ import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls'
 
 /** The first byte of a TLS handshake. No HTTP method starts with it. */
 const tlsHandshake = 0x16
+/** Each connection has its own deadline, so Node's periodic check would only wake the process. */
+const connectionsCheckingInterval = 3_600_000
 
 /** PEM texts. It must be the same object until the certificate changes. */
 export interface ServerCertificate {
@@ -31,7 +33,7 @@ export function createHttpOrHttps(
     return new TLSSocket(socket, { isServer: true, secureContext })
   }
 
-  const server = createServer(options, onRequest)
+  const server = createServer({ ...options, connectionsCheckingInterval }, onRequest)
   const speakHttp = server.listeners('connection') as ((this: Server, socket: Socket) => void)[]
   const sockets = new Set<Socket>()
   server.removeAllListeners('connection').on('connection', (socket: Socket) => {

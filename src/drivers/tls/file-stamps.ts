@@ -2,6 +2,7 @@
 
 import { statSync } from 'node:fs'
 import { stat, statfs } from 'node:fs/promises'
+import { every } from '../system/shared-timer.ts'
 import { isPemText } from './pem.ts'
 
 /** Two changes within the resolution of a filesystem's times get the same time. */
@@ -39,4 +40,17 @@ export async function stampOf(sources: readonly (string | undefined)[]): Promise
   const paths = sources.flatMap((source) => (source === undefined || isPemText(source) ? [] : source))
   const stamps = await Promise.all(paths.map(stampOfFile))
   return stamps.includes(undefined) ? undefined : stamps.join()
+}
+
+/** Runs `poll` in each period, unless its last run has not ended. Returns a function that stops it. */
+export function pollFiles(periodMs: number, poll: () => Promise<void>, repeat: typeof every = every): () => void {
+  let isRunning = false
+  const ended = (): void => {
+    isRunning = false
+  }
+  return repeat(periodMs, () => {
+    if (isRunning) return
+    isRunning = true
+    poll().then(ended, ended)
+  })
 }

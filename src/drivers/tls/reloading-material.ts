@@ -6,11 +6,11 @@
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
-import type { Clock, Timer } from '../../ports/clock.ts'
+import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { taskOf, type WithTasks } from '../../ports/tasks.ts'
-import { untilNextPeriod } from '../../base/delay/period.ts'
-import { stampOf } from './file-stamps.ts'
+import type { every } from '../system/shared-timer.ts'
+import { pollFiles, stampOf } from './file-stamps.ts'
 import { formatTime } from './identity.ts'
 import {
   type CheckedMaterial,
@@ -20,7 +20,7 @@ import {
   readMaterial,
 } from './material.ts'
 
-export const reloadIntervalMs = 2000
+const reloadIntervalMs = 2000
 
 export interface ReloadingMaterial {
   current(): CheckedMaterial
@@ -29,12 +29,13 @@ export interface ReloadingMaterial {
   stop(): void
 }
 
-/** Rejects as `loadMaterial` does if the first set is faulty. Calls `onChange` after each replacement. */
+/** Rejects as `loadMaterial` does if the first set is faulty. Calls `onChange` after each replacement. `repeat` is for tests. */
 export async function watchMaterial(
   { clock, log, tasks }: WithTasks & { readonly clock: Clock; readonly log: Log },
   sources: MaterialSources,
   node: MaterialChecks['node'],
   onChange: () => void,
+  repeat?: typeof every,
 ): Promise<ReloadingMaterial> {
   const first = await readMaterial(sources)
   let current = await checkMaterial(first, { node, nowMs: clock.wallMs() })
@@ -78,19 +79,5 @@ export async function watchMaterial(
     await readAgain()
   }
   const poll = (): Promise<void> => (last = last.then(() => task.run(readIfChanged)).catch(() => undefined))
-  let isStopped = false
-  let timer: Timer
-  const schedule = (): void => {
-    const waitMs = untilNextPeriod(clock.monotonicMs(), reloadIntervalMs)
-    if (!isStopped) timer = clock.after(waitMs, () => void poll().then(schedule))
-  }
-  schedule()
-  return {
-    current: () => current,
-    reload,
-    stop: () => {
-      isStopped = true
-      timer.cancel()
-    },
-  }
+  return { current: () => current, reload, stop: pollFiles(reloadIntervalMs, poll, repeat) }
 }

@@ -5,8 +5,7 @@ import type { CertificateValidity } from '../../model/access/certificate-expiry.
 import { asStoreError } from '../../model/errors.ts'
 import { taskOf, type Tasks } from '../../ports/tasks.ts'
 import type { WebCertificate } from '../http/http-web.ts'
-import { untilNextPeriod } from '../../base/delay/period.ts'
-import { stampOf } from './file-stamps.ts'
+import { pollFiles, stampOf } from './file-stamps.ts'
 import { validityOf, validityProblem } from './identity.ts'
 import { parseCertificates, parsePrivateKey, readPem, refused } from './pem.ts'
 
@@ -65,21 +64,13 @@ export async function watchWebCertificate(
       task.failed(message)
     }
   }
-  let timer: NodeJS.Timeout
-  const schedule = (): void => {
-    if (isClosed) return
-    timer = setTimeout(
-      () => void task.run(reload).then(schedule, schedule),
-      untilNextPeriod(performance.now(), reloadMs) + 1,
-    ).unref()
-  }
-  schedule()
+  const stopPolls = pollFiles(reloadMs, () => task.run(reload))
   return {
     current: () => current,
     validity: () => current.validity,
     close: () => {
       isClosed = true
-      clearTimeout(timer)
+      stopPolls()
     },
   }
 }

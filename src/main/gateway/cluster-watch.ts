@@ -1,6 +1,7 @@
 /** Checks that the cluster can serve a gateway, at the start and then with probes and heartbeats for /readyz. */
 
 import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
+import { untilNextPeriod } from '../../base/delay/period.ts'
 import { type Unready, unreadyReasons } from '../../core/health/gateway-readiness.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type GatewayIdentity, type GatewaySecurity, gatewayTimes } from '../../model/gateways/gateways.ts'
@@ -138,7 +139,7 @@ export class ClusterWatch {
     while (!signal.aborted) {
       if (!this.#isHurried) {
         await new Promise<void>((resolve) => {
-          const timer = clock.after(gatewayTimes.heartbeatMs, resolve)
+          const timer = clock.after(untilNextPeriod(clock.monotonicMs(), gatewayTimes.heartbeatMs), resolve)
           this.#wake = () => {
             timer.cancel()
             resolve()

@@ -106,7 +106,8 @@ export class MetaProbe {
 
   ask(compareGateway: holdfast.v1.CompareGatewayRequest.$Properties): void {
     this.#call += 2
-    const timeoutMs = Math.ceil(silentRounds * roundMs + allowanceMs(this.#clock))
+    // A deadline keeps frequent reports from piling up, but costs an idle node a wake-up.
+    const timeoutMs = compareGateway.isListening ? 0 : Math.ceil(silentRounds * roundMs + allowanceMs(this.#clock))
     const report = { call: this.#call, timeoutMs, compareGateway }
     // A secure node holds calls back during an election, but rejects a request without a body at once.
     const messages = this.answer?.reply === undefined ? [report, { call: this.#call + 1 }] : [report]

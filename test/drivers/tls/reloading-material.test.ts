@@ -2,7 +2,7 @@
 
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect } from 'chai'
-import { type ReloadingMaterial, reloadIntervalMs, watchMaterial } from '../../../src/drivers/tls/reloading-material.ts'
+import { type ReloadingMaterial, watchMaterial } from '../../../src/drivers/tls/reloading-material.ts'
 import type { LogFields } from '../../../src/ports/log.ts'
 import { type TestAuthority, testAuthority } from '../../support/certificates.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
@@ -17,6 +17,7 @@ describe('reloading certificates', () => {
   let events: LogFields[]
   let watched: ReloadingMaterial
   let changes: number
+  let tick: () => void
   let versions = 0
 
   /** Replaces all files at once, as Kubernetes does in a mounted secret. */
@@ -40,7 +41,17 @@ describe('reloading certificates', () => {
     events = recorded.events
     changes = 0
     const sources = { ca: path('ca'), cert: path('cert'), key: path('key') }
-    watched = await watchMaterial({ clock, ...recorded }, sources, { role: 'storage', node: 's1' }, () => changes++)
+    const repeat = (_ms: number, handler: () => void): (() => void) => {
+      tick = handler
+      return () => undefined
+    }
+    watched = await watchMaterial(
+      { clock, ...recorded },
+      sources,
+      { role: 'storage', node: 's1' },
+      () => changes++,
+      repeat,
+    )
   })
   afterEach(() => watched.stop())
 
@@ -52,7 +63,7 @@ describe('reloading certificates', () => {
       const next = await authority.issue('storage', 's1')
       mount(next)
       await turnsUntil(() => {
-        clock.advance(reloadIntervalMs)
+        tick()
         return changes === round
       })
       expect(watched.current().own?.chain).equal(next.cert)

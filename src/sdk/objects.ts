@@ -19,7 +19,7 @@ import { cryptoOf, dataKeyOf } from './encryption/keys.ts'
 import type { AttributeOptions, DigestOptions, HeadOptions, ObjectHead } from './api/object-types.ts'
 import { present } from './call/required-fields.ts'
 import { chunksOf, objectOf } from './entries.ts'
-import type { MetaRequestOf } from './meta/calls.ts'
+import type { MetaCallOptions, MetaRequestOf, OnUnconfirmed } from './meta/calls.ts'
 import { checkBucket, checkFilledText, checkObjectName, checkText } from './call/validate.ts'
 import { TtlCache } from './meta/ttl-cache.ts'
 import { abortReason, limited } from './call/scope.ts'
@@ -189,7 +189,10 @@ export class Objects {
   }
 
   /** The lookups of one event-loop iteration leave in one write, so they also share the leader's read barrier. */
-  async #open(request: MetaRequestOf<'openObject'>, call: Call): Promise<holdfast.v1.OpenObjectReply> {
+  async #open(
+    request: MetaRequestOf<'openObject'>,
+    call: MetaCallOptions<'openObject'>,
+  ): Promise<holdfast.v1.OpenObjectReply> {
     const release = this.#opens.tryAcquire() ?? (await this.#opens.acquire(1, call.signal))
     try {
       await this.#turnEnd.wait()
@@ -213,6 +216,8 @@ export class Objects {
     if (versionId !== undefined) await this.#requireVersions(versionId, call)
     const cacheKey = versionId === undefined ? `${bucket}/${key}` : `${bucket}/${key}\0${versionId}`
     const known = this.#opened.get(cacheKey)
+    // A client with other lookups in flight has work to do while it waits.
+    const prefetch = options.prefetch === true && this.#opens.isIdle ? new Prefetch(deps, call.trace) : undefined
     const request = {
       bucket,
       key,
@@ -221,17 +226,17 @@ export class Objects {
       knownManifest: known?.manifest.manifest ?? '',
       versionId: versionId ?? '',
       canDecrypt: true,
+      wantsUnconfirmed: prefetch !== undefined,
     }
-    // A client with other lookups in flight has work to do while it waits.
-    const prefetches = options.prefetch === true && this.#opens.isIdle
-    const opening = this.#open(request, call)
-    const prefetch = prefetches && known !== undefined ? this.#prefetch(known, call) : undefined
+    const onUnconfirmed: OnUnconfirmed = (page) => prefetch?.startUnconfirmed(page)
+    const opening = this.#open(request, { signal: call.signal, trace: call.trace, onUnconfirmed })
+    if (known !== undefined && !known.entry.attributes?.encryption) prefetch?.start(known.manifest.first)
     let opened: OpenedObject | undefined
     try {
       const reply = await opening
       opened = reply.unchanged && known !== undefined ? known : openedOf(deps, bucket, reply)
     } finally {
-      prefetch?.confirm(opened?.manifest.first ?? [])
+      prefetch?.keepFor(opened?.manifest.first ?? [])
     }
     if (known !== undefined) this.#admission.hit()
     if (opened !== known && (known !== undefined || this.#admission.admits())) this.#opened.set(cacheKey, opened)
@@ -241,13 +246,6 @@ export class Objects {
       opened = { ...opened, manifest: { ...opened.manifest, key: objectKey } }
     }
     return new OpenedVersion({ deps, trace: call.trace, opened, signal, timeoutMs, prefetch }, options.range)
-  }
-
-  #prefetch({ entry, manifest }: OpenedObject, { trace }: Call): Prefetch | undefined {
-    const { env, meta, streams, retryMs } = this.#deps.download
-    return entry.attributes?.encryption
-      ? undefined
-      : Prefetch.of({ env, meta, streams, retryMs, trace }, manifest.first)
   }
 
   #dataKeyOf(name: ObjectName, entry: holdfast.v1.ObjectEntry, customerKey?: Uint8Array): Uint8Array | undefined {

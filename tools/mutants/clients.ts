@@ -5,10 +5,12 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 const sharedTest: Finder = { by: 'test', file: 'test/sdk/write/shared-commits.test.js' }
 
 export const clients: readonly Mutant[] = [
-  mutant('client: a prefetched chunk is used without confirmation', 'sdk/objects.js', { by: 'cluster' }, [
-    'prefetch?.confirm(opened?.manifest.first ?? []);',
-    '',
-  ]),
+  mutant(
+    'client: a prefetched chunk is used without confirmation',
+    'sdk/objects.js',
+    { by: 'cluster', faults: 'lonely-leader' },
+    ['prefetch?.keepFor(opened?.manifest.first ?? []);', ''],
+  ),
   mutant('client: what may have been committed is committed again', 'sdk/write/shared-commits.js', sharedTest, [
     "if (outcome !== 'definite' || isRetryable(code))",
     'if (isRetryable(code))',

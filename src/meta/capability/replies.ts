@@ -101,9 +101,24 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
     lease.capabilities = nodes.map(({ id }) => ({ node: id, capability: signFor(id) }))
   }
 
+  /** A page that was sent before its confirmation has its capabilities already. */
+  const allowFirst = (page: holdfast.v1.ManifestPageReply.$Properties | null | undefined, holder: Holder): void => {
+    if (!page?.disks?.[0]?.capability?.length) allowReads(page?.chunks, page?.disks, holder)
+  }
+  const openObject = adding(calls.openObject, ({ first }, holder) => allowFirst(first, holder))
+
   return {
     ...calls,
-    openObject: adding(calls.openObject, ({ first }, holder) => allowReads(first?.chunks, first?.disks, holder)),
+    openObject: (request, ticket, caller) => {
+      const { principal, sendUnconfirmed } = caller
+      if (sendUnconfirmed !== undefined && principal.kind === 'node') {
+        caller.sendUnconfirmed = (page) => {
+          allowFirst(page, principal)
+          sendUnconfirmed(page)
+        }
+      }
+      return openObject(request, ticket, caller)
+    },
     manifestPage: adding(calls.manifestPage, allowPage),
     locateChunks: adding(calls.locateChunks, allowPage),
     statChunk: adding(calls.statChunk, ({ chunk, disks, stripe }, holder) => {

@@ -12,6 +12,7 @@ import { ChurnMap } from '../../base/churn-map.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
+import type { holdfast } from '../../wire/messages.ts'
 import { anonymous, type Principal } from '../access/principal.ts'
 import type { Rights } from '../access/rights.ts'
 
@@ -40,6 +41,8 @@ export class Caller {
   rights: Rights | undefined
   /** The Session stream of the call. A unary call has none. */
   readonly stream: Stream | undefined
+  /** Set if the caller wants to know a chunk before the read barrier has passed (OpenObjectReply.unconfirmed). */
+  sendUnconfirmed: ((page: holdfast.v1.ManifestPageReply.$Properties) => void) | undefined
   #left: StoreError | undefined
   #letGo: ((reason: StoreError) => void) | undefined
 

@@ -72,7 +72,7 @@ import { createJobCalls } from '../jobs/calls.ts'
 import { createRoleCalls } from '../roles/calls.ts'
 import { createAlertCalls } from '../alerts/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
-import { OverlappedReads } from './overlapped-reads.ts'
+import { offerChunk, OverlappedReads } from './overlapped-reads.ts'
 import { stripeWidths } from './stripe-widths.ts'
 import { volumeSpace } from './volume-space.ts'
 import { createWriteCalls } from './data/write-calls.ts'
@@ -250,7 +250,9 @@ function readCalls(deps: HandlerDeps): ReadCalls {
       const barrier = linearizable(deps, caller)
       const read = async (): Promise<holdfast.v1.OpenObjectReply.$Properties> =>
         openObject(view, deps.control.isLoaded ? deps.control : await disksOf(deps, caller), request, deps.env.hasher)
-      return deps.control.isLoaded ? overlapped.after(barrier, read) : barrier.then(read)
+      return deps.control.isLoaded
+        ? overlapped.after(barrier, read, (early) => offerChunk(early, caller))
+        : barrier.then(read)
     },
     /** Committed pages never change, so they need no barrier. Stripes and errors do, because this node may lag. */
     manifestPage: async (request, _ticket, caller) => {

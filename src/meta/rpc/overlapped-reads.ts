@@ -5,7 +5,19 @@
  * the same state, so the result is linearizable. Otherwise the read runs again.
  */
 
+import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { Caller } from './callers.ts'
+
+/**
+ * Lets a gateway read the chunk of a small object during the barrier. A user gets nothing early, because its right can
+ * depend on which version is current.
+ */
+export function offerChunk({ object, first }: holdfast.v1.OpenObjectReply.$Properties, caller: Caller): void {
+  if (caller.principal.kind === 'user' || object?.attributes?.encryption || first?.chunks?.length !== 1) return
+  if ((object?.size ?? 0) <= limits.blockBytes) caller.sendUnconfirmed?.(first)
+}
 
 export class OverlappedReads {
   readonly #clock: Pick<Clock, 'turn'>
@@ -17,8 +29,8 @@ export class OverlappedReads {
     this.#appliedIndex = appliedIndex
   }
 
-  /** Settles like a call of `read` after `barrier`. `read` must have no side effects. */
-  async after<T>(barrier: Promise<void>, read: () => Promise<T>): Promise<T> {
+  /** Settles like a call of `read` after `barrier`. `read` must have no side effects. `onEarly` is called only before that. */
+  async after<T>(barrier: Promise<void>, read: () => Promise<T>, onEarly?: (unconfirmed: T) => void): Promise<T> {
     let early: Promise<T> | undefined
     let earlyIndex = -1
     let isOver = false
@@ -27,7 +39,8 @@ export class OverlappedReads {
       if (isOver || this.#waiting > 1) return
       earlyIndex = this.#appliedIndex()
       early = read()
-      early.catch(() => undefined) // reported below, if it is still valid
+      // A failure is reported below, if it is still valid.
+      early.then((value) => (isOver ? undefined : onEarly?.(value))).catch(() => undefined)
     }
     if (++this.#waiting === 1) {
       // The barrier's messages leave first.

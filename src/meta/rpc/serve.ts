@@ -303,6 +303,8 @@ function serveSession(
     running++
     const span = beginSpan(tracer, metaCalls[body], request)
     const caller = callers.enter(call, request.timeoutMs)
+    if (request.openObject?.wantsUnconfirmed)
+      caller.sendUnconfirmed = (unconfirmed) => reply(call, body, { unconfirmed })
     answer(route, body, request[body], caller, request).then(
       (value) => {
         span?.end()

@@ -8,6 +8,8 @@ import type { Trace } from '../call/trace.ts'
 export type MetaRequestOf<K extends SessionCall> = NonNullable<holdfast.v1.MetaRequest.$Properties[K]>
 export type MetaReplyOf<K extends SessionCall> = NonNullable<holdfast.v1.MetaReply[K]>
 
+export type OnUnconfirmed = (page: holdfast.v1.ManifestPageReply) => void
+
 /** Makes a call exactly-once: its session, its sequence number, and the lowest sequence still unanswered. */
 export interface Ticket {
   readonly session: string
@@ -33,6 +35,8 @@ export interface MetaCallOptions<K extends SessionCall> {
   /** Called before each retry, with the error that the call would end with now. */
   readonly failing?: ((error: StoreError) => void) | undefined
   readonly trace?: Trace | undefined
+  /** Gets `OpenObjectReply.unconfirmed`, at most once for each attempt. It must not throw. */
+  readonly onUnconfirmed?: OnUnconfirmed | undefined
   /** Called for each attempt to get the current request, which may have shrunk. */
   readonly latest?: () => MetaRequestOf<K>
   /** Called for each attempt of a call in a session. */

@@ -45,12 +45,17 @@ export class FollowerReadClient implements MetaCaller {
     request: MetaRequestOf<K>,
     options: MetaCallOptions<K>,
   ): Promise<MetaReplyOf<K>> {
-    const { signal, trace } = options
+    const { signal, trace, onUnconfirmed } = options
     await this.#leader.checked(signal)
     const reader = this.#choose()
     if (reader === undefined || this.#leader.refusal() !== undefined) return this.#leader.call(kind, request, options)
     try {
-      const reply = await askLink(this.#linkOf(reader), kind, request, { signal, timeoutMs: attemptTimeoutMs, trace })
+      const reply = await askLink(this.#linkOf(reader), kind, request, {
+        signal,
+        timeoutMs: attemptTimeoutMs,
+        trace,
+        onUnconfirmed,
+      })
       const refusal = this.#leader.refusal()
       if (refusal !== undefined) throw refusal
       return reply

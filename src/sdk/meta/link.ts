@@ -17,7 +17,7 @@ import type { Env } from '../../ports/env.ts'
 import type { Duplex, NetClient } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods, type SessionCall } from '../../wire/methods.ts'
-import type { MetaReplyOf, MetaRequestOf, Ticket } from './calls.ts'
+import type { MetaReplyOf, MetaRequestOf, OnUnconfirmed, Ticket } from './calls.ts'
 import { errorOfDetail } from '../call/remote-errors.ts'
 import { Keepalive } from './keepalive.ts'
 import type { MemberAddresses } from './member-addresses.ts'
@@ -41,6 +41,7 @@ interface Waiting {
   /** Deadline on the pause-aware clock; infinite without a timeout. */
   dueMs: number
   readonly onProgress: (() => void) | undefined
+  readonly onUnconfirmed: OnUnconfirmed | undefined
   readonly timeoutMs: number
   readonly isQuiet: boolean
   /** Runs until the last part of a long poll's timeout. */
@@ -165,6 +166,8 @@ export class Link {
     // A reply of another cluster has just closed the link.
     if (reply.memberList && !this.closed) this.#members?.learn(reply.clusterId, reply.memberList.members)
     if (reply.progressingCall) this.#extend(reply.progressingCall)
+    const unconfirmed = reply.openObject?.unconfirmed
+    if (unconfirmed) return this.#waiting.get(reply.call)?.onUnconfirmed?.(unconfirmed)
     const waiting = this.#take(reply.call)
     if (waiting === undefined) return // cancelled or timed out
     if (reply.error !== null && reply.error !== undefined) waiting.reject(errorOfDetail(reply.error))
@@ -238,6 +241,7 @@ export class Link {
     timeoutMs: number = Number.POSITIVE_INFINITY,
     isLongPoll = false,
     onProgress?: () => void,
+    onUnconfirmed?: OnUnconfirmed,
   ): Promise<holdfast.v1.MetaReply> {
     if (signal.aborted) return Promise.reject(abortReason(signal))
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
@@ -267,7 +271,17 @@ export class Link {
       // A node that has never answered may be dead, so even a long poll pings it.
       const isQuiet = isLongPoll && this.answered
       const sleep = sleeps ? this.#clock.after(timeoutMs - longPollEndMs, () => this.#watchEnd(call)) : undefined
-      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, isQuiet, sleep, onProgress })
+      this.#waiting.set(call, {
+        resolve,
+        reject,
+        stopListening,
+        dueMs,
+        timeoutMs,
+        isQuiet,
+        sleep,
+        onProgress,
+        onUnconfirmed,
+      })
       if (isQuiet) this.#quiet++
       else if (this.#waiting.size === this.#quiet + 1) this.#keepalive.start()
       this.#due.watch(dueMs)
@@ -327,6 +341,7 @@ export async function askLink<K extends SessionCall>(
     readonly waitedMs?: number | undefined
     readonly isLongPoll?: boolean | undefined
     readonly onProgress?: (() => void) | undefined
+    readonly onUnconfirmed?: OnUnconfirmed | undefined
   },
 ): Promise<MetaReplyOf<K>> {
   const message: Record<string, unknown> = merged({}, options.ticket ?? {})
@@ -337,7 +352,8 @@ export async function askLink<K extends SessionCall>(
   }
   if (options.waitedMs) message['waitedMs'] = Math.ceil(options.waitedMs)
   message[kind] = request
-  const reply = await link.call(message, options.signal, options.timeoutMs, options.isLongPoll, options.onProgress)
+  const { signal, timeoutMs, isLongPoll, onProgress, onUnconfirmed } = options
+  const reply = await link.call(message, signal, timeoutMs, isLongPoll, onProgress, onUnconfirmed)
   const body = reply[kind] as MetaReplyOf<K> | null | undefined
   if (body !== null && body !== undefined) return body
   throw new StoreError('INTERNAL', `${kind}: meta node ${link.address} answered something else`)

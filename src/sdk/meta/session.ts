@@ -261,6 +261,7 @@ export class MetaClient implements MetaCaller {
         waitedMs,
         isLongPoll,
         onProgress,
+        onUnconfirmed: options.onUnconfirmed,
       })
       this.#everAnswered = true
       this.#retries.succeeded()

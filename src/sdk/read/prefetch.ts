@@ -1,5 +1,6 @@
 /**
- * Reads a small chunk while the meta leader is still confirming which version of its object is current.
+ * Reads a small chunk while the meta leader is still confirming which version of its object is current. The chunk
+ * comes from the client's last lookup of the object, or from a reply that the leader sends before its read barrier.
  *
  * Invariants: the bytes are verified as in any read. They are delivered only for the chunk that the confirmed answer
  * names. A failure is never reported: the read then starts again in the usual way.
@@ -10,54 +11,66 @@ import { equalBytes } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { withSignal } from '../call/scope.ts'
+import type { Trace } from '../call/trace.ts'
 import { type ReadDeps, readMember } from './chunk-read.ts'
+import { type ChunksReply, locateAll } from './chunk-source.ts'
 import { type LocatedChunk, locationsOf } from './read-failures.ts'
 
 const unneeded = new StoreError('CANCELLED', 'the prefetched chunk is not needed')
 /** Each replica is tried once, so a prefetch that is never used ends by itself. */
 const oneRound = { late: (): void => undefined, damaged: false }
 
+interface EarlyRead {
+  readonly chunk: LocatedChunk
+  readonly stop: LightSignal
+  /** Resolves to undefined after a failure. */
+  readonly pieces: Promise<readonly Uint8Array[] | undefined>
+}
+
 export class Prefetch {
-  readonly #chunk: LocatedChunk
-  readonly #stop = new LightSignal()
-  readonly #pieces: Uint8Array[] = []
-  /** Resolves to false after a failure. Undefined once it was used or cancelled. */
-  #isRead: Promise<boolean> | undefined
+  readonly #deps: ReadDeps
+  #read: EarlyRead | undefined
 
-  private constructor(deps: ReadDeps, chunk: LocatedChunk) {
-    this.#chunk = chunk
-    const give = (piece: Uint8Array): void => void this.#pieces.push(piece)
-    this.#isRead = readMember(
-      deps,
-      { chunk, from: 0, to: chunk.length, give, signal: this.#stop.signal },
-      oneRound,
-    ).then(
-      () => true,
-      () => false,
+  constructor({ env, meta, streams, retryMs }: ReadDeps, trace: Trace) {
+    this.#deps = { env, meta, streams, retryMs, trace }
+  }
+
+  /** Reads `chunks` if they are one small chunk. A member of a stripe needs the usual read, which can decode. */
+  start(chunks: readonly LocatedChunk[]): void {
+    this.keepFor(chunks)
+    const chunk = chunks.length === 1 && this.#read === undefined ? chunks[0] : undefined
+    if (chunk === undefined || chunk.length > limits.blockBytes || locationsOf(chunk).stripe !== undefined) return
+    const stop = new LightSignal()
+    const given: Uint8Array[] = []
+    const give = (piece: Uint8Array): void => void given.push(piece)
+    const range = { chunk, from: 0, to: chunk.length, give, signal: stop.signal }
+    const pieces = readMember(this.#deps, range, oneRound).then(
+      () => given,
+      () => undefined,
     )
+    this.#read = { chunk, stop, pieces }
   }
 
-  /** Undefined unless `chunks` is one small chunk. A member of a stripe needs the usual read, which can decode. */
-  static of(deps: ReadDeps, chunks: readonly LocatedChunk[]): Prefetch | undefined {
-    const chunk = chunks.length === 1 ? chunks[0] : undefined
-    if (chunk === undefined || chunk.length > limits.blockBytes) return undefined
-    return locationsOf(chunk).stripe === undefined ? new Prefetch(deps, chunk) : undefined
+  /** The page names no manifest, so its capabilities cannot be renewed. */
+  startUnconfirmed(page: ChunksReply): void {
+    this.start(locateAll(this.#deps.env.clock, page, () => Promise.reject(unneeded)))
   }
 
-  /** Cancels the prefetch unless it reads the first chunk of the confirmed version. Call it before `deliver`. */
-  confirm(chunks: readonly LocatedChunk[]): void {
+  /** Cancels the read unless `chunks` are exactly its chunk. Call it with the confirmed version before `deliver`. */
+  keepFor(chunks: readonly LocatedChunk[]): void {
+    const read = this.#read
     const chunk = chunks.length === 1 ? chunks[0] : undefined
-    if (chunk?.id === this.#chunk.id && equalBytes(chunk.root, this.#chunk.root)) return
-    this.#isRead = undefined
-    this.#stop.abort(unneeded)
+    if (read === undefined || (chunk?.id === read.chunk.id && equalBytes(chunk.root, read.chunk.root))) return
+    this.#read = undefined
+    read.stop.abort(unneeded)
   }
 
   /** Passes the whole chunk to `give`, once. False if it has passed nothing. */
   async deliver(give: (piece: Uint8Array) => void, signal: AbortSignal): Promise<boolean> {
-    const isRead = this.#isRead
-    this.#isRead = undefined
-    if (isRead === undefined || !(await withSignal(isRead, signal))) return false
-    for (const piece of this.#pieces.splice(0)) give(piece)
-    return true
+    const read = this.#read
+    this.#read = undefined
+    const pieces = read && (await withSignal(read.pieces, signal))
+    for (const piece of pieces ?? []) give(piece)
+    return pieces !== undefined
   }
 }

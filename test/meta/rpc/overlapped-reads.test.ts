@@ -1,7 +1,9 @@
 /** A read that runs before its barrier has passed must stay linearizable. */
 
 import assert from 'node:assert/strict'
-import { OverlappedReads } from '../../../src/meta/rpc/overlapped-reads.ts'
+import type { Principal } from '../../../src/meta/access/principal.ts'
+import { Caller } from '../../../src/meta/rpc/callers.ts'
+import { offerChunk, OverlappedReads } from '../../../src/meta/rpc/overlapped-reads.ts'
 import { turn } from '../../support/turns.ts'
 
 describe('reads that overlap their barrier', () => {
@@ -31,6 +33,35 @@ describe('reads that overlap their barrier', () => {
       node.pass()
       assert.equal(await result, 2)
     }
+  })
+
+  it('show their early result while they wait, and never after the barrier', async () => {
+    const reads = new OverlappedReads({}, () => 1)
+    const shown: string[] = []
+    await reads.after(
+      turn(),
+      async () => 'in time',
+      (early) => shown.push(early),
+    )
+    await reads.after(
+      Promise.resolve(),
+      () => turn().then(() => 'late'),
+      (early) => shown.push(early),
+    )
+    assert.deepEqual(shown, ['in time'])
+  })
+
+  it('offer only the chunk of a small object, and never to a user', () => {
+    const offers = (kind: Principal['kind'], size: number): unknown[] => {
+      const sent: unknown[] = []
+      const caller = new Caller()
+      caller.principal = { kind } as Principal
+      caller.sendUnconfirmed = (page) => sent.push(page)
+      offerChunk({ object: { size }, first: { chunks: [{ id: 7 }] } }, caller)
+      return sent
+    }
+    assert.deepEqual(offers('node', 65_536), [{ chunks: [{ id: 7 }] }])
+    assert.deepEqual([offers('node', 65_537), offers('user', 1)], [[], []])
   })
 
   it('fail with their barrier', async () => {

@@ -143,7 +143,7 @@ export class Replicas {
         this.recheck.asked(id)
         throw new StoreError('NOT_FOUND', `chunk ${formatChunkId(id)} is not on disk ${this.#path}`)
       }
-      const held = await this.#hold(id, known.record)
+      const held = this.#parts.table.tryHold(known.record.location.extent) ?? (await this.#hold(id, known.record))
       if (held !== undefined) return { record: known.record, held }
     }
     throw this.#outOfReach(id, 'its extent is missing')

@@ -10,6 +10,7 @@
 import { tmpdir } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import { getU64 } from '../../../base/bytes.ts'
+import { ChurnMap } from '../../../base/churn-map.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Kv, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
 import { createLevelFactory } from '../kv.ts'
@@ -30,7 +31,7 @@ class IndexThread {
   stores = 0
   hasPrivateAddon = true
   readonly #worker: Worker
-  readonly #calls = new Map<number, Call>()
+  readonly #calls = new ChurnMap<number, Call>()
   #failure: StoreError | undefined
 
   constructor() {

@@ -77,6 +77,7 @@ export class ExtentTable {
   #unfinished: Entry[] = []
   #again: Timer | undefined
   #closed = false
+  #lastHeld: Entry | undefined
 
   constructor(
     files: ExtentFiles,
@@ -233,7 +234,9 @@ export class ExtentTable {
   #hold(entry: Entry, opened: Opened): HeldExtent {
     const { file, header } = opened
     entry.holders++
-    this.#open.delete(entry)
+    // Moving the newest entry would only make the map allocate a new table.
+    if (entry !== this.#lastHeld) this.#open.delete(entry)
+    this.#lastHeld = entry
     this.#open.set(entry, opened)
     this.#closeIdle()
     let held = true

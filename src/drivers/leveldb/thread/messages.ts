@@ -38,15 +38,15 @@ export function pack(items: readonly Item[]): Packed {
   return packed
 }
 
-/** Copies each of several items, so that a cached one does not keep the others in memory. */
-export function unpack(packed: Packed): Item[] {
+/** By default, copies each of several items, so that a cached one does not keep the others in memory. */
+export function unpack(packed: Packed, cut: 'slice' | 'subarray' = 'slice'): Item[] {
   const [bytes, view] = [new Uint8Array(packed), new DataView(packed)]
   const items: Item[] = []
   for (let at = 0; at < bytes.length; ) {
     const length = view.getInt32(at)
     at += lengthBytes
     if (length === bytes.length - lengthBytes) return [bytes.subarray(at)]
-    items.push(length === absent ? undefined : bytes.slice(at, at + length))
+    items.push(length === absent ? undefined : bytes[cut](at, at + length))
     at += Math.max(0, length)
   }
   return items

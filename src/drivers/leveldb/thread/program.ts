@@ -93,7 +93,7 @@ async function execute(order: Order): Promise<Packed | undefined> {
       await store.scans.get(order.scan)?.return?.()
       return void store.scans.delete(order.scan)
     case 'batch':
-      return store.kv.batch(operationsOf(unpack(order.pairs)), order).then(noResult)
+      return store.kv.batch(operationsOf(unpack(order.pairs, 'subarray')), order).then(noResult)
     case 'measure': {
       const bytes = new Uint8Array(8)
       putU64(bytes, 0, (await store.kv.tables?.bytes(order.span)) ?? 0)

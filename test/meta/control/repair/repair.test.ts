@@ -49,22 +49,6 @@ describe('controllers: repair', () => {
     expect(world.events('repair finished')).to.have.length(1)
   })
 
-  it('reads a new chunk again only if it lacks a replica', async () => {
-    world = await ControlWorld.make(['a', 'b', 'c'])
-    const lease = await world.lease()
-    const { queries } = world.machine
-    const chunks = queries.chunks.bind(queries)
-    const read = new Set<number>()
-    queries.chunks = (ids) => {
-      for (const id of ids) read.add(id)
-      return chunks(ids)
-    }
-    await world.chunk(lease, 0, 3, [1, 2, 3])
-    const short = await world.chunk(lease, 1, 3, [1, 2])
-    await world.settle()
-    expect([...read]).to.deep.equal([short])
-  })
-
   it('starts a copy as soon as another finishes, and commits them in small entries, the last one at once', async () => {
     const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 2, copiesPerNode: 2, stormMs: 0 }
     world = await ControlWorld.make(['a', 'b', 'c', 'a'], { repair }, 2)

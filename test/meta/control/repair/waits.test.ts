@@ -8,6 +8,22 @@ describe('controllers: repair delays', () => {
 
   afterEach(() => world.stopWithoutErrors())
 
+  it('reads a new chunk again only if it lacks a replica', async () => {
+    world = await ControlWorld.make(['a', 'b', 'c'])
+    const lease = await world.lease()
+    const { queries } = world.machine
+    const chunks = queries.chunks.bind(queries)
+    const read = new Set<number>()
+    queries.chunks = (ids) => {
+      for (const id of ids) read.add(id)
+      return chunks(ids)
+    }
+    await world.chunk(lease, 0, 3, [1, 2, 3])
+    const short = await world.chunk(lease, 1, 3, [1, 2])
+    await world.settle()
+    expect([...read]).to.deep.equal([short])
+  })
+
   it('applies the delay of the repair class to a node that may return, and none to a corrupt replica', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {
       repair: {

@@ -1,7 +1,7 @@
 /**
  * The last step of the build. Joins the compiled modules and their packages into the files of dist/bundle, which
  * src/main/launch runs. holdfast.js has all programs, and objects.js only the commands of src/cli/object-commands.ts.
- * launch.cjs is a CommonJS copy of the launcher for bin/holdfast.
+ * launch.cjs is a CommonJS copy of the launcher for bin/holdfast, and index-thread.cjs the program of a disk's index thread.
  *
  * A bundled module cannot use top-level `await`. What it loads through `createRequire` stays outside the bundle.
  */
@@ -38,6 +38,18 @@ const moduleUrls: Plugin = {
     }),
 }
 
+/** A thread that loads one file starts sooner, and needs less memory, than one that loads the modules. */
+const bundledIndexThread: Plugin = {
+  name: 'bundled-index-thread',
+  setup: (bundler) =>
+    bundler.onLoad({ filter: /leveldb\/thread\/factory\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(
+        /['"]program\.js['"], import\.meta\.url/,
+        "'bundle/index-thread.cjs', distUrl",
+      ),
+    })),
+}
+
 /** wire/setup.ts turns protobufjs's Long off, and the package compiles WebAssembly while it loads. */
 const withoutLong: Plugin = {
   name: 'without-long',
@@ -67,7 +79,7 @@ async function bundled(entry: string, options: BuildOptions): Promise<Bundled> {
     format: 'cjs',
     target: 'node20.19',
     legalComments: 'none',
-    plugins: [moduleUrls, withoutLong],
+    plugins: [bundledIndexThread, moduleUrls, withoutLong],
     logOverride: { 'empty-import-meta': 'error' },
     ...options,
     write: false,
@@ -96,6 +108,14 @@ function replaceFile(name: string, text: string): void {
   renameSync(temporary, join(folder, name))
 }
 
+/**
+ * esbuild wraps each module in an object whose only key is the module's path. V8 would make a hidden class for each of
+ * them at every start.
+ */
+function withoutModuleNames(text: string): string {
+  return text.replace(/(__(?:esm|commonJS)\(\s*\{\s*)"[^"]+"/g, '$1load')
+}
+
 const header = bundleHeader(dist) ?? ''
 
 /** A script whose value is a function that evaluates programs.ts. It lacks the modules of `omitted` imports. */
@@ -113,19 +133,28 @@ async function programs(omitted: readonly string[]): Promise<Bundled> {
   // esbuild escapes other characters everywhere but in regular expressions and tagged templates.
   const foreign = /[^\p{ASCII}].{0,40}/u.exec(result.text)?.[0]
   if (foreign !== undefined) throw new Error(`the bundle must be ASCII: use a \\u escape in ${foreign}`)
-  return result
+  return { ...result, text: withoutModuleNames(result.text) }
 }
 
-const [all, objects, launcher] = await Promise.all([
+const commonJsBanner = { js: `'use strict'; const distUrl = require('node:url').pathToFileURL(__dirname + '/../');` }
+
+const [all, objects, launcher, indexThread] = await Promise.all([
   programs([]),
   programs(['./other-commands.js', './commands/all.js', './commands/running.js', '../gateway/worker.js']),
   bundled('launch.js', {
     plugins: [moduleUrls, modulesOutside],
-    banner: { js: `'use strict'; const distUrl = require('node:url').pathToFileURL(__dirname + '/../');` },
+    banner: commonJsBanner,
+  }),
+  bundled('../../drivers/leveldb/thread/program.js', {
+    external,
+    minifyWhitespace: true,
+    lineLimit: 200,
+    banner: commonJsBanner,
   }),
 ])
 mkdirSync(folder, { recursive: true })
 replaceFile('licences.txt', licences(all.inputs))
+replaceFile('index-thread.cjs', indexThread.text)
 replaceFile('holdfast.js', all.text)
 replaceFile('objects.js', objects.text)
 replaceFile('launch.cjs', launcher.text)

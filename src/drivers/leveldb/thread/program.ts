@@ -26,7 +26,8 @@ if (!isPrivate) parentPort?.postMessage('shared')
  * LevelDB maps up to 1,000 tables, which then take no file descriptor.
  */
 const factoryOptions = isPrivate ? { openFiles: 600 } : {}
-const { createLevelFactory } = await import('../kv.ts')
+/** Loaded after the addon. A bundled module cannot await it here. */
+const loading = import('../kv.ts')
 
 const stores = new Map<number, Store>()
 /** The threads of the process's pool that lookups on a hung disk can block. */
@@ -77,9 +78,10 @@ function noResult(): undefined {
 }
 
 async function execute(order: Order): Promise<Packed | undefined> {
-  if (order.kind === 'probeLock') return createLevelFactory(order.directory).probeLock?.(order.name).then(noResult)
+  if (order.kind === 'probeLock')
+    return (await loading).createLevelFactory(order.directory).probeLock?.(order.name).then(noResult)
   if (order.kind === 'open') {
-    const kv = await createLevelFactory(order.directory, factoryOptions).open(order.name)
+    const kv = await (await loading).createLevelFactory(order.directory, factoryOptions).open(order.name)
     return void stores.set(order.store, { kv, scans: new Map() })
   }
   const store = stores.get(order.store)

@@ -27,12 +27,14 @@ export interface Heap {
 let collect: ((options: { readonly type: 'minor' }) => void) | undefined
 
 /**
- * With these flags, a young collection starts an incremental, compacting one. A full collection in one step would pause
- * a meta leader for too long.
+ * With these flags, a young collection starts an incremental, compacting one. A full collection in
+ * one step would pause a meta leader for too long.
  */
 function shrink(): void {
-  setFlagsFromString('--expose-gc --optimize-for-size --stress-incremental-marking')
+  // This comes first. With the flags below, the new context would start the marking, and `collect` would finish it.
+  setFlagsFromString('--expose-gc')
   collect ??= runInNewContext('gc') as typeof collect
+  setFlagsFromString('--optimize-for-size --stress-incremental-marking')
   collect?.({ type: 'minor' })
   // On Node 20, optimizing for size also sets the size of the young generation of later threads.
   setFlagsFromString('--no-expose-gc --no-optimize-for-size --no-stress-incremental-marking --max-semi-space-size=0')
@@ -49,6 +51,7 @@ export function releaseWhenIdle(
   let lowestBytes = 0
   let releaseMs = Number.NEGATIVE_INFINITY
   let checkAtIdleMs = afterIdleMs
+  let isFragmented = false
   return ({ idleMs }) => {
     // Load may return before the next check, which would then miss how small the process had become.
     if (nowMs() - releaseMs < recheckMs) lowestBytes = Math.min(lowestBytes, heap.residentBytes())
@@ -57,7 +60,11 @@ export function releaseWhenIdle(
     checkAtIdleMs = idleMs + recheckMs
     const bytes = heap.residentBytes()
     lowestBytes = Math.min(lowestBytes, bytes)
-    if (bytes - lowestBytes < (nowMs() - releaseMs < recent.ms ? recent.growthBytes : growthBytes)) return
+    const hasGrown = bytes - lowestBytes >= (nowMs() - releaseMs < recent.ms ? recent.growthBytes : growthBytes)
+    if (!hasGrown && !isFragmented) return
+    // V8 chooses the pages to compact before it knows their garbage, so a second collection follows the first.
+    isFragmented = hasGrown
+    if (isFragmented) checkAtIdleMs = idleMs + afterIdleMs
     lowestBytes = bytes
     releaseMs = nowMs()
     dropBuffers()

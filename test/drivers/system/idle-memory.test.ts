@@ -6,6 +6,8 @@ import { releaseWhenIdle } from '../../../src/drivers/system/idle-memory.ts'
 import { heapFlags } from '../../../src/main/node/node-settings.ts'
 
 const MiB = 1024 * 1024
+/** The second collection compacts. */
+const release = 'drop,shrink,drop,shrink'
 
 /** A process that needs 60 MiB. The returned function lets it grow, passes the time, and gives what happened. */
 function simulated(): (growthMiB: number, seconds: number, state: 'idle' | 'busy') => string {
@@ -41,6 +43,7 @@ const program = `
   const before = process.memoryUsage.rss()
   garbage.length = 0
   releaseWhenIdle(Date.now, () => {})({ idleMs: 5000 })
+  if (v8.getHeapStatistics().used_heap_size < ${48 * MiB}) console.log('collected in one step')
   while (process.memoryUsage.rss() > before - ${48 * MiB}) await new Promise((done) => setTimeout(done, 50))
   console.log(v8.cachedDataVersionTag() === flags ? 'restored' : 'changed')
 `
@@ -49,17 +52,17 @@ describe('memory of an idle process', () => {
   it('is released once after each growth, and never under load', () => {
     const run = simulated()
     expect(run(40, 1, 'idle') + run(0, 20, 'busy')).to.equal('')
-    expect(run(0, 3, 'idle')).to.equal('drop,shrink')
+    expect(run(0, 5, 'idle')).to.equal(release)
     expect(run(40, 20, 'busy')).to.equal('')
-    expect(run(0, 3600, 'idle')).to.equal('drop,shrink')
+    expect(run(0, 3600, 'idle')).to.equal(release)
     expect(run(4, 5, 'busy') + run(0, 3600, 'idle')).to.equal('')
   })
 
   it('is released at most every ten minutes while it grows slowly', () => {
     const run = simulated()
-    expect(run(0, 10, 'idle')).to.equal('drop,shrink')
+    expect(run(0, 10, 'idle')).to.equal(release)
     expect(run(20, 580, 'idle')).to.equal('')
-    expect(run(0, 30, 'idle')).to.equal('drop,shrink')
+    expect(run(0, 30, 'idle')).to.equal(release)
   })
 
   it('returns to the system with this version of V8, although the heap is below its limit', () => {

@@ -8,11 +8,11 @@
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
-import type * as V8 from 'node:v8'
 import { crc32 } from 'node:zlib'
 import { isObjectCommand } from '../../cli/object-commands.ts'
 import { CachedScript } from './cached-script.ts'
 import type * as Programs from './programs.ts'
+import { optimizeEarly, resetHeapFlags } from './v8-flags.ts'
 
 /** The start of a process ends after this time. */
 const startMs = 500
@@ -52,16 +52,6 @@ function openBundle(dist: string, command: string): CachedScript | undefined {
   return new CachedScript(path, source, `${dist}/bundle/${command}${flags === '' ? '' : '.flags'}.cache`)
 }
 
-/**
- * V8 has set up the heap with these flags (node/node-settings.ts). If they stayed set, V8 would reject the code caches of
- * Node's own modules, and would give each worker thread a heap of the same size.
- */
-function resetHeapFlags(): void {
-  // Short commands do not load this module.
-  const v8 = createRequire(import.meta.url)('node:v8') as typeof V8
-  v8.setFlagsFromString('--initial-old-space-size=0 --max-semi-space-size=0 --memory-reducer')
-}
-
 export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
   const dist = fileURLToPath(new URL('../../..', import.meta.url)).slice(0, -1)
   const command = /^[a-z][a-z3-]{0,20}$/.exec(process.argv[2] ?? '')?.[0] ?? program
@@ -73,7 +63,12 @@ export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
     evaluate?.(createRequire(import.meta.url), new URL('../../..', import.meta.url)) ?? (await import('./programs.ts'))
   // A command that failed may be misspelled, and has not called its usual functions.
   process.once('exit', (code) => code === 0 && bundle?.saveCache())
-  setTimeout(() => bundle?.saveCache(), isServer ? serverStartMs : startMs).unref()
+  const endStart = (): void => {
+    bundle?.saveCache()
+    // V8 rejects a code cache that was made with other flags. That includes the caches of Node's own modules.
+    if (isServer) optimizeEarly()
+  }
+  setTimeout(endStart, isServer ? serverStartMs : startMs).unref()
   if (isServer) await programs.releaseIdleMemory()
   await programs[program]()
 }

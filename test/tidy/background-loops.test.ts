@@ -17,7 +17,7 @@ const exempt: Readonly<Record<string, string>> = {
     sdk/wan/ sdk/write/ storage/combine/ storage/copy/ storage/engine/space/write-budget.ts
     storage/heartbeat/orders.ts storage/rpc/
     sdk/fsck/ sdk/rewind/ meta/control/disks/node-disks.ts meta/control/members/first-attach.ts
-    replication/archive/admin/ sdk/refill/`,
+    replication/archive/admin/ sdk/refill/ drivers/tls/dialer.ts drivers/in-process/`,
   'It is a step of a task that another file records.': `
     replication/flow/ replication/jobs/lease.ts replication/migration/ replication/offsite/ replication/s3/
     replication/webhook/ server/journal/writer.ts storage/engine/space/hole-puncher.ts
@@ -50,7 +50,7 @@ function blocksOf(code: string, head: RegExp): { name: string; body: string }[] 
 
 /** An interval, a loop that waits for a timer, or a function with a timer that leads back to that function. */
 function repeats(code: string): boolean {
-  if (/\bsetInterval\(/.test(code)) return true
+  if (/\bsetInterval\(|(?<!\.)\bevery\(/.test(code)) return true
   if (blocksOf(code, /^( *)(?:for|while|do) /gm).some(({ body }) => timer.test(body))) return true
   const functions = blocksOf(code, /^( *)(?:export |async |function |const )*(#?\w+)(?=\(.*\{$| = (?:async )?\(.*=>)/gm)
   const callees = (body: string): typeof functions =>

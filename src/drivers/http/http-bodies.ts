@@ -30,31 +30,8 @@ export interface BodyTimes {
   readonly smallBodyMs: number
 }
 
-/** Starts to watch for a stall, and returns a function that stops it. */
-type StallWatch = (onStall: () => void) => () => void
-
 function stalled(): StoreError {
   return new StoreError('TIMEOUT', 'the HTTP client has stalled')
-}
-
-/** Waits for the `done` of `start`. Rejects with its error, with TIMEOUT at a stall, or with the signal's reason. */
-function waitForPeer(
-  start: (done: (error?: unknown) => void) => void,
-  watch: StallWatch,
-  signal: AbortSignal,
-): Promise<void> {
-  return new Promise((resolve, reject) => {
-    if (signal.aborted) return reject(signal.reason)
-    const done = (error?: unknown): void => {
-      stopWatching()
-      stopListening()
-      if (error) reject(error)
-      else resolve()
-    }
-    const stopWatching = watch(() => done(stalled()))
-    const stopListening = onAbort(signal, () => done(signal.reason))
-    start(done)
-  })
 }
 
 /**
@@ -123,7 +100,7 @@ class ArrivingBody {
     this.#waiter = undefined
   }
 
-  /** Resolves when there is a piece, or the request has ended or is destroyed. Rejects like `waitForPeer`. */
+  /** Resolves when there is a piece, or the request has ended or is destroyed. Rejects at a stall or an abort. */
   wait(ms: number, leftBytes: number): Promise<void> {
     this.#leftBytes = leftBytes
     if (this.#signal.aborted) return Promise.reject(this.#signal.reason)
@@ -140,6 +117,7 @@ class ArrivingBody {
 
   /** The rest of the body is not delivered. */
   close(): void {
+    clearImmediate(this.#iterationEnd)
     this.#waiter = undefined
     clearTimeout(this.#timer?.timeout)
     this.#stopListening()
@@ -171,6 +149,32 @@ export function freePiece(piece: Uint8Array): void {
   if (!pieceMemory.giveBack(piece)) freePieces([piece])
 }
 
+async function* readBody(
+  request: IncomingMessage,
+  signal: AbortSignal,
+  onRead: () => void,
+  waitMs: () => number,
+): AsyncGenerator<Uint8Array, void, void> {
+  onRead()
+  // A small body arrives with its headers, so most requests need no timer and no listener.
+  let arriving: ArrivingBody | undefined
+  let leftBytes = Number(request.headers['content-length'] ?? Number.POSITIVE_INFINITY)
+  try {
+    while (leftBytes > 0) {
+      if (request.readableAborted) {
+        throw new StoreError('CANCELLED', 'the HTTP client disconnected before the end of its request')
+      }
+      const piece = arriving === undefined ? (request.read() as Buffer | null) : arriving.take()
+      leftBytes -= piece?.length ?? 0
+      if (piece) yield piece
+      else if (request.complete && request.readableLength === 0) return
+      else await (arriving ??= new ArrivingBody(request, signal)).wait(waitMs(), leftBytes)
+    }
+  } finally {
+    arriving?.close()
+  }
+}
+
 /** `onRead` is called before the first read. */
 export function requestBody(
   request: IncomingMessage,
@@ -178,26 +182,7 @@ export function requestBody(
   { stallMs, smallBodyMs }: BodyTimes,
   onRead: () => void,
 ): WebBody {
-  async function* read(waitMs: () => number): AsyncGenerator<Uint8Array, void, void> {
-    onRead()
-    // A small body arrives with its headers, so most requests need no timer and no listener.
-    let arriving: ArrivingBody | undefined
-    let leftBytes = Number(request.headers['content-length'] ?? Number.POSITIVE_INFINITY)
-    try {
-      while (leftBytes > 0) {
-        if (request.readableAborted) {
-          throw new StoreError('CANCELLED', 'the HTTP client disconnected before the end of its request')
-        }
-        const piece = arriving === undefined ? (request.read() as Buffer | null) : arriving.take()
-        leftBytes -= piece?.length ?? 0
-        if (piece) yield piece
-        else if (request.complete && request.readableLength === 0) return
-        else await (arriving ??= new ArrivingBody(request, signal)).wait(waitMs(), leftBytes)
-      }
-    } finally {
-      arriving?.close()
-    }
-  }
+  const read = (waitMs: () => number): AsyncIterable<Uint8Array> => readBody(request, signal, onRead, waitMs)
   return {
     stream: () => read(() => stallMs),
     free: freePiece,
@@ -221,6 +206,26 @@ export interface OutgoingBody {
   readonly length?: number
 }
 
+/** Resolves when the kernel has taken `part`. Rejects with TIMEOUT at a stall, or with the signal's reason. */
+function writePart(response: ServerResponse, part: Uint8Array, signal: AbortSignal, stallMs: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) return reject(signal.reason)
+    const done = (error?: unknown): void => {
+      stopWatching?.()
+      stopListening()
+      if (error) reject(error)
+      else resolve()
+    }
+    // Node would otherwise cork the socket until the next tick. Most writes complete at once, and need no watch.
+    response.socket?.cork()
+    response.write(part, done)
+    response.socket?.uncork()
+    const isWritten = response.writableLength === 0
+    const stopWatching = isWritten ? undefined : watchReader(response.req.socket, stallMs, () => done(stalled()))
+    const stopListening = onAbort(signal, () => done(signal.reason))
+  })
+}
+
 /** Sends exactly `length` bytes, if given, and ends the response. After a rejection, the caller must destroy it. */
 export async function sendBody(
   response: ServerResponse,
@@ -229,16 +234,16 @@ export async function sendBody(
   { stallMs }: BodyTimes,
 ): Promise<void> {
   const { socket } = response.req
-  const watch: StallWatch = (onStall) => watchReader(socket, stallMs, onStall)
   let sent = 0
-  let partBytes = writeBytesMax
+  // Without TLS, nothing is copied.
+  let partBytes = 'encrypted' in socket ? writeBytesMax : fastWriteBytesMax
   for await (const piece of pieces) {
     sent += piece.length
     if (length !== undefined && sent > length) break
     for (let at = 0; at < piece.length; ) {
       const part = piece.subarray(at, at + partBytes)
       const startMs = performance.now()
-      await waitForPeer((done) => response.write(part, done), watch, signal)
+      await writePart(response, part, signal, stallMs)
       partBytes = performance.now() - startMs < fastWriteMs ? fastWriteBytesMax : writeBytesMax
       at += part.length
     }

@@ -255,7 +255,7 @@ export function download(
   if (only !== undefined && only.to - only.from <= partBytes) return downloadSmall(begin, only, options)
   const exit = new Exit()
   const bytes = downloadAhead(begin, opened, span, options, exit)
-  forgotten.register(bytes, exit)
+  forgotten.register(bytes, exit, exit)
   // A generator that awaits a node would handle `return` and `throw` only afterwards, so cancel first.
   const end = bytes.return.bind(bytes)
   const fail = bytes.throw.bind(bytes)
@@ -299,6 +299,8 @@ async function* downloadAhead(
   })
   let over = false
   exit.end = () => {
+    // The registry would keep all objects of the read until a full collection.
+    forgotten.unregister(exit)
     if (!over) scope.abort(new StoreError('CANCELLED', 'get: the reader left'))
     ahead.close()
     scope.close()

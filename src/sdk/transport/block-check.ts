@@ -6,7 +6,7 @@
  */
 
 import { equalBytes } from '../../base/bytes.ts'
-import { type Sum, sumBytes, sumsMatchRoot } from '../../core/chunk/sums.ts'
+import { firstBadBlock, type Sum, sumsMatchRoot } from '../../core/chunk/sums.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -23,7 +23,6 @@ export class BlockCheck {
   readonly #to: number
   readonly #sumInto: Sum
   readonly #give: (bytes: Uint8Array) => void
-  readonly #sum = new Uint8Array(sumBytes)
   #sums: Uint8Array | undefined
   /** Next byte of the chunk to check; block-aligned until the end. */
   #at = 0
@@ -75,25 +74,14 @@ export class BlockCheck {
       this.#carry = undefined
     }
     if (this.#at + rest.length > this.#end) throw this.#refuse('more data arrived than the reply header announced')
-    let checked = 0
-    while (checked < rest.length) {
-      const want = Math.min(limits.blockBytes, this.#chunk.length - this.#at - checked, this.#end - this.#at - checked)
-      if (rest.length - checked < want) break
-      this.#checkBlock(rest.subarray(checked, checked + want), this.#at + checked)
-      checked += want
-    }
-    this.#pass(rest.subarray(0, checked))
+    const isLast = this.#at + rest.length === this.#end
+    const checked = isLast ? rest.length : rest.length - (rest.length % limits.blockBytes)
+    const blocks = checked === rest.length ? rest : rest.subarray(0, checked)
+    const bad = firstBadBlock(this.#sumInto, blocks, this.#at / limits.blockBytes, this.#sums)
+    if (bad !== undefined) throw this.#refuse(`block ${bad} does not match its sum`)
+    this.#pass(blocks)
     if (checked < rest.length) this.#carry = rest.slice(checked)
     return this.#at >= this.#end
-  }
-
-  #checkBlock(block: Uint8Array, offset: number): void {
-    const sums = this.#sums as Uint8Array
-    const index = (offset / limits.blockBytes) * sumBytes
-    this.#sumInto(block, this.#sum, 0)
-    if (!equalBytes(this.#sum, sums.subarray(index, index + sumBytes))) {
-      throw this.#refuse(`block ${offset / limits.blockBytes} does not match its sum`)
-    }
   }
 
   /** Delivers the requested part of verified bytes that start at `#at`. */

@@ -57,7 +57,12 @@ describe('the queue of a hash thread', () => {
 
   it('hashes up to four bodies in the steps of one', () => {
     const steps = [1, 2, 3, 4, 5].map((count) =>
-      check(wasmMemory(), new Array<number>(count).fill(600_001), ['MD5'], 512 * 1024),
+      check(
+        wasmMemory(),
+        Array.from({ length: count }, () => 600_001),
+        ['MD5'],
+        512 * 1024,
+      ),
     )
     expect(steps).to.deep.equal([3, 3, 3, 3, 6])
   })

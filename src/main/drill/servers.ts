@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { environmentName } from '../../config/environment.ts'
+import { environmentName, socketDirectoryVariable } from '../../config/environment.ts'
 import { serverOptions, serverVariables } from '../../config/options/server.ts'
 import { masterKeyVariable } from '../../config/secrets.ts'
 import type { DiskBackups } from '../../drills/metadata/disk-backups.ts'
@@ -148,7 +148,9 @@ export class DrillServers implements FaultInjector, DiskBackups {
   ): NodeProcess {
     this.#signal.throwIfAborted()
     const args = ['server', '--data', this.#dirOf(name), ...flags]
-    const server = new NodeProcess(name, 'meta', args, this.#root, { logName, hidden, variables })
+    // A killed machine leaves its sockets, so they must be where `close` removes them.
+    const all = { ...variables, [socketDirectoryVariable]: this.#dirOf(`${name}-sockets`) }
+    const server = new NodeProcess(name, 'meta', args, this.#root, { logName, hidden, variables: all })
     this.#processes.set(name, server)
     return server
   }

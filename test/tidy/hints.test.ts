@@ -14,10 +14,9 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/drills/schedule.ts': '--now',
   'src/main/drill/fault-injectors.ts': '--quiet --file --detach',
   'src/main/report/host.ts': '--unit --lines --output --no-pager --quiet',
-  'src/main/node/node-settings.ts':
-    '--max-semi-space-size --initial-old-space-size --no-memory-reducer --no-parallel-scavenge',
+  'src/main/node/node-settings.ts': '--max-semi-space-size --initial-old-space-size --no-memory-reducer',
   'src/main/launch/v8-flags.ts':
-    '--invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer',
+    '--allocation-site-pretenuring --no-allocation-site-pretenuring --invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer',
   'docs/TESTING.md':
     '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',

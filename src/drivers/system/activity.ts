@@ -12,7 +12,8 @@ const idleShare = 0.05
  * heap and much of its optimized code, so a client that sends bursts would otherwise always meet a cold process.
  */
 const pauseMsMax = 60_000
-const startWorkMs = 10_000
+/** CPU time, because a start on a busy host lasts long. */
+const startWorkMs = 6000
 
 export interface ActivitySample {
   /** How late the timer fired. */
@@ -35,7 +36,7 @@ export function followIdleness(): (spanMs: number, cpuShare: number) => number {
   return (spanMs, cpuShare) => {
     if (cpuShare < idleShare) pauseMs += spanMs
     else {
-      workMs = (pauseMs > pauseMsMax ? 0 : workMs) + spanMs
+      workMs = (pauseMs > pauseMsMax ? 0 : workMs) + spanMs * cpuShare
       pauseMs = 0
     }
     return workMs > startWorkMs ? Math.max(0, pauseMs - pauseMsMax) : pauseMs

@@ -12,12 +12,14 @@ import { crc32 } from 'node:zlib'
 import { isObjectCommand } from '../../cli/object-commands.ts'
 import { CachedScript } from './cached-script.ts'
 import type * as Programs from './programs.ts'
-import { optimizeEarly, resetHeapFlags } from './v8-flags.ts'
+import { optimizeEarly, resetHeapFlags, stopPretenuring, withStartFlags } from './v8-flags.ts'
 
 /** The start of a process ends after this time. */
 const startMs = 500
 /** A server's start lasts longer: it waits for its peers, and shares the processors with them. */
 const serverStartMs = 5000
+/** By now a server has loaded Node's modules, and has served few requests. */
+const serverLoadMs = 2000
 const servers = ['server', 'up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator', 'console', 'gatewayWorker']
 
 /** A preloaded module may patch or instrument other modules, and source maps exist only for the modules. */
@@ -61,14 +63,15 @@ export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
   const evaluate = bundle?.run() as ((require: NodeJS.Require, dist: URL) => typeof Programs) | undefined
   const programs =
     evaluate?.(createRequire(import.meta.url), new URL('../../..', import.meta.url)) ?? (await import('./programs.ts'))
+  const saveCache = (): void => withStartFlags(() => bundle?.saveCache())
   // A command that failed may be misspelled, and has not called its usual functions.
-  process.once('exit', (code) => code === 0 && bundle?.saveCache())
-  const endStart = (): void => {
-    bundle?.saveCache()
-    // V8 rejects a code cache that was made with other flags. That includes the caches of Node's own modules.
-    if (isServer) optimizeEarly()
+  process.once('exit', (code) => code === 0 && saveCache())
+  setTimeout(saveCache, isServer ? serverStartMs : startMs).unref()
+  if (isServer) {
+    // These wait, because V8 rejects a code cache that was made with other flags. That includes those of Node's modules.
+    setTimeout(stopPretenuring, serverLoadMs).unref()
+    setTimeout(optimizeEarly, serverStartMs).unref()
+    await programs.releaseIdleMemory()
   }
-  setTimeout(endStart, isServer ? serverStartMs : startMs).unref()
-  if (isServer) await programs.releaseIdleMemory()
   await programs[program]()
 }

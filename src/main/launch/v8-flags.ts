@@ -17,6 +17,24 @@ export function resetHeapFlags(): void {
   setFlags('--initial-old-space-size=0 --max-semi-space-size=0 --memory-reducer')
 }
 
+let pretenures = true
+
+/**
+ * When many requests wait at once, V8 concludes that their objects live long, and from then on allocates them in the old
+ * generation. There they keep the garbage of every later request alive until a full collection.
+ */
+export function stopPretenuring(): void {
+  pretenures = false
+  setFlags('--no-allocation-site-pretenuring')
+}
+
+/** Runs `save` with the flags that the next process has when it loads its code cache. Use it before `optimizeEarly`. */
+export function withStartFlags(save: () => void): void {
+  if (!pretenures) setFlags('--allocation-site-pretenuring')
+  save()
+  if (!pretenures) stopPretenuring()
+}
+
 /** Suits a store with few requests. The flags concern V8's mid-tier compiler, which Node 20 and 22 do not use. */
 export function optimizeEarly(): void {
   if (Number.parseInt(process.versions.node, 10) < 24) return

@@ -24,8 +24,6 @@ export const heapFlags: readonly string[] = [
   '--initial-old-space-size=96',
   // The reducer discards optimized code in any pause of 8 s. drivers/system/idle-memory.ts waits longer.
   '--no-memory-reducer',
-  // Few young objects survive, so waking other threads costs more than it saves.
-  '--no-parallel-scavenge',
 ]
 
 /** With libuv's default of 4 threads, bulk reads delay the syncs that acknowledgements wait for. */

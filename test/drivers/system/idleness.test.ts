@@ -12,4 +12,9 @@ describe('a pause of a process', () => {
     expect(workAndPause(1000, 65_000)).to.equal(5000)
     expect(workAndPause(1000, 2000)).to.equal(2000)
   })
+
+  it('is idle at once after a start that had to wait for the processor', () => {
+    const idleAfter = followIdleness()
+    expect([idleAfter(30_000, 0.1), idleAfter(2000, 0.01)]).to.deep.equal([0, 2000])
+  })
 })

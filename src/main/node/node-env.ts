@@ -10,7 +10,7 @@ import { type OpenSecurity, openSecurity, type SecuritySetup } from './node-secu
 /** What a node command knows about security before it has read any file. */
 export interface SecurityOptions extends Pick<SecuritySetup, 'config' | 'environment'> {
   /** The node runs inside `holdfast up --single`, which must end when its terminal closes. */
-  readonly sharesProcess?: boolean
+  readonly sharesProcess?: boolean | undefined
 }
 
 export interface SecuredEnv extends NodeEnv, Pick<SecurityOptions, 'sharesProcess'> {

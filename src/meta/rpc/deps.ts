@@ -42,6 +42,7 @@ export interface HandlerDeps {
     Replicator,
     | 'propose'
     | 'barrier'
+    | 'isCurrent'
     | 'status'
     | 'refusesGrowth'
     | 'addMember'

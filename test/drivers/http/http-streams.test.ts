@@ -89,7 +89,7 @@ describe('http for browsers: streams and TLS', () => {
     })
     const socket = send('transfer-encoding: chunked\r\n\r\n1\r\n-\r\n')
     await until('the reader waits', () => pieces.length === 1)
-    const digits = [...'0123456789'.repeat(10)]
+    const digits = '0123456789'.repeat(10).split('')
     socket.write(`${digits.map((digit) => `1\r\n${digit}\r\n`).join('')}0\r\n\r\n`)
     await until('the answer arrives', () => socket.answer.endsWith('done'))
     expect(pieces.join('')).to.equal(`-${digits.join('')}`)

@@ -5,6 +5,7 @@
  * An upload sends a chunk only if those that are closer to their end fit the room. The closest one never waits.
  */
 
+import { ChurnSet } from '../../base/churn-map.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { sleep } from '../call/scope.ts'
 
@@ -36,7 +37,7 @@ export class UploadOrder {
   #reportedMs = Number.NEGATIVE_INFINITY
   readonly #clock: Clock
   /** Oldest first. */
-  readonly #uploads = new Set<OrderedUpload>()
+  readonly #uploads = new ChurnSet<OrderedUpload>()
   #overtakenMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {

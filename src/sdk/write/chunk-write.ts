@@ -14,6 +14,7 @@
  * nothing references the chunk's bytes, except a stream that may still be reading them (`tainted`).
  */
 
+import { shortLived } from '../../base/async/short-lived.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { emptyBytes, equalBytes } from '../../base/bytes.ts'
 import { type CountedReplicas, showCounted } from '../../model/disks/counted-replicas.ts'
@@ -289,7 +290,7 @@ export class ChunkWrite implements WatchedWrite {
       failed: (error) => this.#onFailed(copy, error),
       notRenewed: (error) => this.#onNotRenewed(copy, error),
     })
-    copy.cancel = () => put.cancel()
+    copy.cancel = shortLived(() => put.cancel())
   }
 
   #mismatch(target: Target, done: holdfast.v1.PutDone): StoreError | undefined {
@@ -319,7 +320,7 @@ export class ChunkWrite implements WatchedWrite {
       // Retry the same node, because the others are probably just as busy.
       const delayMs = writes.againMs(tries, error.details.retryAfterMs ?? 50)
       const timer = env.clock.after(delayMs, () => this.#send(copy))
-      copy.cancel = () => timer.cancel()
+      copy.cancel = shortLived(() => timer.cancel())
       return
     }
     this.#open.delete(target.disk)

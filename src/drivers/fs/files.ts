@@ -155,8 +155,11 @@ export function createFiles(directory: string): Files {
     capacityBytes: () => guard(`read the size of ${directory}`, async () => (await filesystemSpace(directory)).total),
     freeBytes: () =>
       guard(`read the free space of ${directory}`, async () => {
-        await makeDirectory(directory)
-        return (await filesystemSpace(directory)).free
+        const space = await filesystemSpace(directory).catch(async () => {
+          await makeDirectory(directory)
+          return filesystemSpace(directory)
+        })
+        return space.free
       }),
   }
 }

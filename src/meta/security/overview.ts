@@ -86,12 +86,11 @@ export function storageNodes(leader: Leadership | undefined, nowMs: number): Nod
   const nodes = [...leader.topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
   return nodes
     .map(({ id, record }): NodeOverview => {
-      const session = leader.sessions.of(id)
-      const told = session?.security
+      const told = leader.sessions.of(id)?.security
       // A node of an older release reports no mode.
       const mode = told === undefined ? undefined : modeOf(told.mode || 'off')
       const { certificateExpiresMs = 0, certificates = [], wallMs = 0 } = told ?? {}
-      const heardMs = nowMs - (leader.context.nowMs() - (session?.heardMs ?? 0))
+      const heardMs = nowMs - (leader.context.nowMs() - (told?.heardMs ?? 0))
       const aheadMs = wallMs === 0 ? 0 : wallMs - heardMs
       const isExposed = record.addresses.some(isBeyondLoopback)
       return { role: 'storage', node: id, mode, certificateExpiresMs, certificates, isExposed, aheadMs }

@@ -8,6 +8,7 @@
 
 import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
 import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
+import { untilNextPeriod } from '../../base/delay/period.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { incarnationOf } from '../../model/fence.ts'
 import { isHexId } from '../../model/ids.ts'
@@ -226,7 +227,7 @@ export class Session {
     this.#lastBeatMs = this.#env.clock.monotonicMs()
     taskOf(this.#env, 'send heartbeats').succeeded()
     if (sentMs !== undefined) this.#env.clock.observed?.observe(this.#lastBeatMs - sentMs)
-    this.#pace.suspectAfterMs = beat.suspectAfterMs
+    this.#pace.answered(beat)
     if (beat.security) this.#owner.secure(beat.security)
     if (sentMs !== undefined) this.#disks.contact(sentMs)
     this.#disks.ids.update(safeCounter(beat.idsEnd, 'ids_end'), sentMs ?? Number.NEGATIVE_INFINITY)
@@ -272,7 +273,19 @@ export class Session {
     if (this.#sent.size < beatsKept) this.#sent.set(heartbeat.sequence, nowMs)
     this.#send({ heartbeat: { ...heartbeat.message, tasks: this.#taskReports.take() } })
     this.#awaitAnswer()
-    this.#timer = this.#env.clock.after(this.#pace.delayAfter(heartbeat.message), () => this.heartbeat())
+    const delayMs = this.#pace.delayAfter(heartbeat.message)
+    if (this.#pace.mayKeepAlive(delayMs)) this.#rest(untilNextPeriod(nowMs, 2 * delayMs))
+    else this.#timer = this.#env.clock.after(delayMs, () => this.heartbeat())
+  }
+
+  /** Sends the next heartbeat after `restMs`, and a keepalive halfway. */
+  #rest(restMs: number): void {
+    const { clock } = this.#env
+    const dueMs = clock.monotonicMs() + restMs
+    this.#timer = clock.after(restMs / 2, () => {
+      this.#timer = clock.after(Math.max(0, dueMs - clock.monotonicMs()), () => this.heartbeat())
+      this.#send({ keepalive: true })
+    })
   }
 
   leave(reason: StoreError): void {

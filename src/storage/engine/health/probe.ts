@@ -8,6 +8,7 @@
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
+import { untilNextPeriod } from '../../../base/delay/period.ts'
 import { sectorBytes } from '../../../core/chunk/position.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { Timer } from '../../../ports/clock.ts'
@@ -58,8 +59,10 @@ export class Probe {
 
   #arm(): void {
     if (this.#stopped || this.#parts.gate.failure !== undefined) return
-    this.#watchdog.expect(this.#parts.everyMs)
-    this.#timer = this.#parts.deps.clock.after(this.#parts.everyMs, () => {
+    const { clock } = this.#parts.deps
+    const delayMs = untilNextPeriod(clock.monotonicMs(), this.#parts.everyMs)
+    this.#watchdog.expect(delayMs)
+    this.#timer = clock.after(delayMs, () => {
       this.#timer = undefined
       this.run()
         .catch((error: unknown) => this.#logFailure(error))

@@ -7,8 +7,8 @@ import type { Clock } from '../../../ports/clock.ts'
 import type { ExtentFiles } from '../../../ports/extents.ts'
 
 const freshMs = 1000
-/** A report tolerates an older figure than a write does. The query is a third of an idle node's work. */
-const reportMs = 5000
+/** A report tolerates an older figure than a write does. The disk's probe usually renews it first. */
+const reportMs = 6000
 
 export class FilesystemSpace {
   readonly #extents: ExtentFiles

@@ -44,10 +44,10 @@ function beginning(path: string): Buffer {
   ])
 }
 
-/** Half of that message, each byte in a frame of its own, and a ping. */
-function half(): Buffer {
+/** Half of that message or `length` bytes of it, each byte in a frame of its own, and a ping. */
+function half(length = crumbs): Buffer {
   const one = frame(0, 0, 1, new Uint8Array(1))
-  return Buffer.concat([...Array.from({ length: crumbs }, () => one), frame(6, 0, 0, Buffer.from('all came'))])
+  return Buffer.concat([...Array.from({ length }, () => one), frame(6, 0, 0, Buffer.from('all came'))])
 }
 
 describe('gRPC servers and incomplete messages', () => {
@@ -104,9 +104,10 @@ describe('gRPC servers and incomplete messages', () => {
   }
 
   it('count the pieces that grpc-js keeps, and end the stream when they are too many', async () => {
-    await serve(4_000_000)
+    // The whole message would fit. Few frames follow the reset, because nghttp2 on Node 24 closes a connection for many.
+    await serve(110_000)
     const reset = frame(3, 0, 1, Buffer.from([0, 0, 0, constants.NGHTTP2_ENHANCE_YOUR_CALM]))
-    const answer = await say(echo.path, half())
+    const answer = await say(echo.path, half(1500))
     await until(() => answer().includes(reset), 'the stream is ended')
   })
 

@@ -220,6 +220,29 @@ describe('http for browsers: streams and TLS', () => {
     await until('both answers have arrived', () => last.endsWith(`\r\n\r\n${MiB}`))
   })
 
+  it('keeps the TLS records of successive bodies in order for a reader that sometimes waits', async () => {
+    const authority = await testAuthority()
+    const pair = await authority.issue('gateway', 'one')
+    const copies: Buffer[] = []
+    const copy: WebHandler = async ({ body }) => {
+      for await (const piece of body.stream()) {
+        if (copies.length % 4 === 3) await sleep(1)
+        copies.push(Buffer.from(piece))
+        body.free?.(piece)
+      }
+      return text('')
+    }
+    await serve(copy, { certificate: () => pair })
+    const socket = connectTls({ host: '127.0.0.1', port: server.port, ca: authority.ca }).on('error', () => undefined)
+    for (const size of [4 * MiB + 1, 40_000, MiB]) {
+      const sent = randomBytes(size)
+      socket.write(`PUT / HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${size}\r\n\r\n`)
+      socket.write(sent)
+      await once(socket, 'data')
+      expect(Buffer.concat(copies.splice(0)).equals(sent)).to.equal(true)
+    }
+  })
+
   it('serves HTTPS, takes a renewed certificate, and keeps the last one while the files are invalid', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-web-'))
     const files = { cert: join(directory, 'web.crt'), key: join(directory, 'web.key') }

@@ -12,6 +12,7 @@ const program = `
   print()
   flags.stopPretenuring()
   flags.withStartFlags(print)
+  flags.allowMoreShapes()
   flags.optimizeEarly()
 `
 

@@ -12,12 +12,14 @@ import { crc32 } from 'node:zlib'
 import { isObjectCommand } from '../../cli/object-commands.ts'
 import { CachedScript } from './cached-script.ts'
 import type * as Programs from './programs.ts'
-import { optimizeEarly, resetHeapFlags, stopPretenuring, withStartFlags } from './v8-flags.ts'
+import { allowMoreShapes, optimizeEarly, resetHeapFlags, stopPretenuring, withStartFlags } from './v8-flags.ts'
 
 /** The start of a process ends after this time. */
 const startMs = 500
 /** A server's start lasts longer: it waits for its peers, and shares the processors with them. */
 const serverStartMs = 5000
+/** By then the code of heartbeats and probes has run, and keeps V8's default threshold. Compiling it early gains nothing. */
+const periodicWorkMs = 45_000
 /** By now a server has loaded Node's modules, and has served few requests. */
 const serverLoadMs = 2000
 const servers = ['server', 'up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator', 'console', 'gatewayWorker']
@@ -70,7 +72,8 @@ export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
   if (isServer) {
     // These wait, because V8 rejects a code cache that was made with other flags. That includes those of Node's modules.
     setTimeout(stopPretenuring, serverLoadMs).unref()
-    setTimeout(optimizeEarly, serverStartMs).unref()
+    setTimeout(allowMoreShapes, serverStartMs).unref()
+    setTimeout(optimizeEarly, periodicWorkMs).unref()
     await programs.releaseIdleMemory()
   }
   await programs[program]()

@@ -28,19 +28,24 @@ export function stopPretenuring(): void {
   setFlags('--no-allocation-site-pretenuring')
 }
 
-/** Runs `save` with the flags that the next process has when it loads its code cache. Use it before `optimizeEarly`. */
+/** Runs `save` with the flags that the next process has when it loads its code cache. Use it before the functions below. */
 export function withStartFlags(save: () => void): void {
   if (!pretenures) setFlags('--allocation-site-pretenuring')
   save()
   if (!pretenures) stopPretenuring()
 }
 
+const hasMidTier = Number.parseInt(process.versions.node, 10) >= 24
+
 /** Suits a store with few requests. The flags concern V8's mid-tier compiler, which Node 20 and 22 do not use. */
 export function optimizeEarly(): void {
-  if (Number.parseInt(process.versions.node, 10) < 24) return
+  if (!hasMidTier) return
   // The defaults are 400 and 500 calls. At 10 requests a second, this saves a tenth of the CPU time from about the
   // 150th request on, and costs as much before. With 25 calls, compiling took most of the gain.
   setFlags('--invocation-count-for-maglev=100 --minimum-invocations-after-ic-update=100')
-  // Shared code sees more than the default of four shapes at one place.
-  setFlags('--max-valid-polymorphic-map-count=10')
+}
+
+/** Shared code sees more than the default of four shapes at one place. */
+export function allowMoreShapes(): void {
+  if (hasMidTier) setFlags('--max-valid-polymorphic-map-count=10')
 }

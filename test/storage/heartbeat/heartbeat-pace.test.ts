@@ -1,9 +1,12 @@
 /** An idle storage node sends fewer heartbeats, but never so few that its leader suspects it. */
 
 import { expect } from 'chai'
+import { calmTimers } from '../../../src/sim/cluster/meta-config.ts'
 import { HeartbeatPace } from '../../../src/storage/heartbeat/heartbeat-pace.ts'
 import { bucket, onStripes } from '../../support/stripes.ts'
 
+/** The default times, scaled to the simulated nodes' 1.5 s of contact. */
+const timers = { ...calmTimers, health: { heartbeatMs: 150, suspectMs: 900, downMs: 3000 } }
 const idle = { disks: [{ liveBytes: 10 }], clients: { puts: 0, gets: 0 } }
 
 function paceOf(suspectAfterMs: number, metaSilenceMs = 5000) {
@@ -34,13 +37,13 @@ describe('the interval of storage heartbeats', () => {
 
   it(
     'keeps a resting node heard and writable',
-    onStripes({ metas: 1, nodes: 3 }, async (c) => {
-      await c.sleep(45_000)
+    onStripes({ metas: 1, nodes: 3, timers }, async (c) => {
+      await c.sleep(15_000)
       for (let sample = 0; sample < 10; sample++) {
-        await c.sleep(700)
+        await c.sleep(170)
         const { verdict, nodes } = await c.store.admin.status()
         expect(verdict).to.equal('healthy')
-        for (const { silentMs } of nodes) expect(silentMs).to.be.below(1600)
+        for (const { silentMs } of nodes) expect(silentMs).to.be.below(500)
       }
       await c.store.put(bucket, 'key', new Uint8Array(100_000))
     }),

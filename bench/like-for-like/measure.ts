@@ -40,6 +40,10 @@ const cells = (['get', 'put'] as const).flatMap((kind) => [
   cellOf(kind, large, 8),
 ])
 
+function memoryRow(when: string, stores: readonly S3Store[]): Row {
+  return { name: `${when}, MiB`, values: stores.map(({ pids }) => mebibytesOf(Object.values(pids), 'Pss')) }
+}
+
 async function atRest(stores: readonly S3Store[], { restSeconds, seconds }: Plan): Promise<Row[]> {
   await pause(restSeconds * 1000)
   const cpuPercentOf = async (store: S3Store): Promise<number> => {
@@ -49,7 +53,7 @@ async function atRest(stores: readonly S3Store[], { restSeconds, seconds }: Plan
   }
   return [
     { name: 'at rest, % of a core', values: await Promise.all(stores.map(cpuPercentOf)) },
-    { name: 'at rest, MiB', values: stores.map(({ pids }) => mebibytesOf(Object.values(pids), 'Pss')) },
+    memoryRow('at rest', stores),
   ]
 }
 
@@ -71,6 +75,7 @@ async function afterIdling(stores: readonly S3Store[], { idleSeconds }: Plan): P
     { name: `${name}, first put ms`, values: samples.map(({ putMs }) => putMs[0] ?? Number.NaN), samples },
     { name: `${name}, get ms`, values: samples.map(({ getMs }) => median(getMs)) },
     { name: `${name}, put ms`, values: samples.map(({ putMs }) => median(putMs)) },
+    memoryRow(name, stores),
   ]
 }
 
@@ -100,7 +105,7 @@ async function underFullLoad(stores: readonly S3Store[], { rounds, seconds, warm
       { name: `${cell.name}, CPU ms`, values: samples.map((own) => median(own.map(cpuMsOf))) },
     )
   }
-  return rows
+  return [...rows, memoryRow('after full load', stores)]
 }
 
 const measurements = { rest: atRest, light: underLightLoad, full: underFullLoad, idle: afterIdling }

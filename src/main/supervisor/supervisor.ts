@@ -52,7 +52,7 @@ const restartBackoff = { firstMs: 200, maxMs: 30_000 }
 /** A child that ran this long starts the backoff again. */
 const steadyMs = 5000
 const stopMs = 10_000
-/** A busy gateway logs about 2 MB in this time. */
+/** A busy gateway logs about 8 MB in this time. */
 const rotateEveryMs = 4000
 
 function stopRank(kind: NodeKind): number {

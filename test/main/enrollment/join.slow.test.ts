@@ -355,6 +355,23 @@ describe('joining a cluster', function () {
     expect(results).to.deep.equal(['answered', 'UNAUTHENTICATED', 'UNAUTHENTICATED', 'UNAUTHENTICATED'])
   })
 
+  it('accepts no other key on a kept stream (server rule 7)', async () => {
+    const machine = await site.joined('keeper')
+    const env = enrollmentEnv(machine.dir)
+    const link = new LeaderLink(env, site.authority.ca, log)
+    const ask = ({ enrollment }: TestMachine, tags = {}): Promise<holdfast.v1.CheckInReply> => {
+      const request = { ...tags, instance: 'cd'.repeat(16), keepsStream: true }
+      const { signal } = new AbortController()
+      return link.exchange(site.first.address, () => ({ key: enrollment!.credentials.key, request }), signal)
+    }
+    const { stateTag, certificatesTag } = await ask(machine)
+    const { keepsStream } = await ask(machine, { stateTag, certificatesTag })
+    // The link repeats the signature with which it has opened the stream.
+    const code = await codeOf(ask(site.first))
+    await link.close()
+    expect([keepsStream, code]).to.deep.equal([true, 'UNAUTHENTICATED'])
+  })
+
   // Last, because it keeps this host from joining for a while.
   it('slows down a host that sends wrong tokens, but not the machines that have joined (server rule 3)', async () => {
     const token = formatToken({ ...parseToken(await site.token()), secret: '0'.repeat(64) })

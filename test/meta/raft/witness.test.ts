@@ -1,7 +1,7 @@
 /** Two members and a witness on simulated disks and network: formation, single-copy operation, snapshot markers. */
 
 import { expect } from 'chai'
-import { utf8 } from '../../../src/base/bytes.ts'
+import { fromUtf8, utf8 } from '../../../src/base/bytes.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
 import { Cluster, type Host } from '../raft-cluster.ts'
 
@@ -169,6 +169,12 @@ describe('raft witness', () => {
       const added = await cluster.outcome(left.running.addMember('x3', fresh.address), 90_000)
       expect(added).to.deep.equal({ value: true })
       await cluster.until('two copies', () => !left.running.status().solo)
+      const { commit } = left.running.status()
+      const logged = Array.from({ length: commit }, (_, at) => fresh.logEntry(at + 1))
+      const commands = logged.flatMap((entry) => (entry?.type === 'command' ? fromUtf8(entry.payload) : []))
+      expect(commands, 'in its log').to.deep.equal(['x', 'y'])
+      // A follower applies its entries at its next tick.
+      await cluster.run(cluster.times.tickMs)
       expect(fresh.commands).to.deep.equal(['x', 'y'])
       cluster.crash(left)
       const next = await cluster.untilLeader()

@@ -9,10 +9,11 @@ export type NodeKind = 'meta' | 'storage' | 'gateway' | 'replicator'
 /**
  * Doubles V8's young generation. A meta leader allocates 36 KB per put, and objects that waited for a sync were
  * promoted. Puts with 1 KiB of metadata rose from 5,769 to 6,219/s with 64 clients, and from 6,747 to 7,774/s with 256
- * (medians of 7 rounds). Four times the default gained less, because it no longer fits the CPU cache. A gateway
- * keeps the default, because it needs the memory for its connections.
+ * (medians of 7 rounds). Four times the default gained less, because it no longer fits the CPU cache.
  */
 const v8Flags: readonly string[] = ['--max-semi-space-size=32']
+/** The default of Node 20. That of Node 24 takes up to 96 MiB more. */
+const clientV8Flags: readonly string[] = ['--max-semi-space-size=16']
 
 /**
  * V8 flags of every long-running process. NODE_OPTIONS does not allow them, so they are arguments of Node.js, and
@@ -42,7 +43,9 @@ export function nodeSettings(
 ): Record<string, string> {
   const own = (name: string): string[] => [environment[name] ?? ''].filter((value) => value !== '')
   return {
-    NODE_OPTIONS: [...(kind === 'meta' || kind === 'storage' ? v8Flags : []), ...own('NODE_OPTIONS')].join(' '),
+    NODE_OPTIONS: [...(kind === 'meta' || kind === 'storage' ? v8Flags : clientV8Flags), ...own('NODE_OPTIONS')].join(
+      ' ',
+    ),
     UV_THREADPOOL_SIZE: own('UV_THREADPOOL_SIZE')[0] ?? ioThreads,
     ...(kind === 'storage' ? { GLIBC_TUNABLES: [hugePages, ...own('GLIBC_TUNABLES')].join(':') } : {}),
   }

@@ -83,13 +83,12 @@ export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
 /** A follower applies this many committed entries without waiting for the next tick. */
 const applyBatchEntries = 32
 
-/** While its log grows in every tick, a follower applies only this often. */
+/** Once its log has grown in this many ticks in a row, a follower applies only this often. */
 const busyApplyTicks = 4
 
 export function tickApply(state: RaftState): void {
-  if (state.idleElapsed === 0 && ++state.busyTicks < busyApplyTicks) return
-  state.busyTicks = 0
-  state.applyDue = true
+  state.busyTicks = state.idleElapsed === 0 ? state.busyTicks + 1 : 0
+  if (state.busyTicks < busyApplyTicks || state.busyTicks % busyApplyTicks === 0) state.applyDue = true
 }
 
 /** A follower batches committed entries unless a read needs them. Larger batches are cheaper. */

@@ -83,7 +83,7 @@ export class RaftState {
 
   /** Non-leader: apply committed entries now, however few (follower.ts). */
   applyDue = false
-  /** Follower: ticks in a row in which the log grew and no apply became due. */
+  /** Follower: ticks in a row in which the log grew. */
   busyTicks = 0
   /** Highest index that a read which this follower serves waits for. */
   readsNeed = 0

@@ -211,7 +211,7 @@ describe('raft follower reads', () => {
     expect(follower.raft.view.applied, 'it has not got there yet').to.be.below(index)
   })
 
-  it('a follower batches applies until a tick without appends, unless a read is waiting or the batch is large', () => {
+  it('a follower batches applies for a tick, or four under load, unless a read is waiting or the batch is large', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.tick(4)
@@ -225,14 +225,14 @@ describe('raft follower reads', () => {
     put(10)
     const behind = raft.view.applied
     expect(raft.view.commit).to.be.above(behind + 5)
-    net.tick(2, ['b'])
+    net.tick(1, ['b'])
     expect(raft.view.applied).to.equal(raft.view.commit)
-    const caughtUp = Array.from({ length: 8 }, () => {
+    const caughtUp = Array.from({ length: 7 }, () => {
       put(2)
       net.tick(1, ['b'])
       return raft.view.applied === raft.view.commit
     })
-    expect(caughtUp, 'under steady writes').to.deep.equal([false, false, false, true, false, false, false, true])
+    expect(caughtUp, 'under steady writes').to.deep.equal([true, true, true, false, false, false, true])
     put(10)
     expect(raft.view.applied).to.be.below(raft.view.commit)
     expect(raft.readIndex(1)).to.equal('waiting')

@@ -14,6 +14,8 @@ const beatsPerTimeout = 2
 const idleBeatsMin = 4
 /** Idle heartbeats before the first keepalive. */
 const restBeatsMin = 24
+/** Only an answer brings the access epoch, and a revocation must take effect within 5 s. */
+const answerIntervalMaxMs = 3000
 /** An older leader dates the clock reading of a heartbeat by the node's last message. */
 const keepaliveVersion = 5
 
@@ -42,6 +44,7 @@ export class HeartbeatPace {
 
   /** True if the message after `delayMs` may be a keepalive. Contact with meta must then last for one more interval. */
   mayKeepAlive(delayMs: number): boolean {
+    if (2 * delayMs > answerIntervalMaxMs) return false
     const isResting = this.#idleBeats > restBeatsMin && delayMs > this.#heartbeatMs
     return this.#allowsKeepalives && isResting && (beatsPerTimeout + 1) * delayMs <= this.#metaSilenceMs
   }

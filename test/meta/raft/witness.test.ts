@@ -173,8 +173,6 @@ describe('raft witness', () => {
       const logged = Array.from({ length: commit }, (_, at) => fresh.logEntry(at + 1))
       const commands = logged.flatMap((entry) => (entry?.type === 'command' ? fromUtf8(entry.payload) : []))
       expect(commands, 'in its log').to.deep.equal(['x', 'y'])
-      // A follower applies its entries at its next tick.
-      await cluster.run(cluster.times.tickMs)
       expect(fresh.commands).to.deep.equal(['x', 'y'])
       cluster.crash(left)
       const next = await cluster.untilLeader()

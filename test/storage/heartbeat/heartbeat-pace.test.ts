@@ -35,6 +35,13 @@ describe('the interval of storage heartbeats', () => {
       expect(allows(30, answer)).to.equal(false)
   })
 
+  it('sends no keepalive that would delay a revocation by more than 3 s', () => {
+    const pace = new HeartbeatPace(1000, 60_000)
+    pace.answered({ suspectAfterMs: 30_000, meta: ['m1:1'], clusterVersion: 5 })
+    for (let beat = 0; beat < 30; beat++) pace.delayAfter(idle)
+    expect(pace.mayKeepAlive(pace.delayAfter(idle))).to.equal(false)
+  })
+
   it(
     'keeps a resting node heard and writable',
     onStripes({ metas: 1, nodes: 3, timers }, async (c) => {

@@ -6,6 +6,11 @@
 
 export type NodeKind = 'meta' | 'storage' | 'gateway' | 'replicator'
 
+const memoryLimit = process.constrainedMemory()
+/** V8 sizes its heap by a container's memory limit. Under a small one, a larger heap would get the process killed. */
+const unlessLimited = (flags: readonly string[]): readonly string[] =>
+  memoryLimit > 0 && memoryLimit <= 2 ** 30 ? [] : flags
+
 /**
  * Doubles V8's young generation. A meta leader allocates 36 KB per put, and objects that waited for a sync were
  * promoted. Puts with 1 KiB of metadata rose from 5,769 to 6,219/s with 64 clients, and from 6,747 to 7,774/s with 256
@@ -13,19 +18,19 @@ export type NodeKind = 'meta' | 'storage' | 'gateway' | 'replicator'
  */
 const v8Flags: readonly string[] = ['--max-semi-space-size=32']
 /** The default of Node 20. That of Node 24 takes up to 96 MiB more. */
-const clientV8Flags: readonly string[] = ['--max-semi-space-size=16']
+const clientV8Flags: readonly string[] = unlessLimited(['--max-semi-space-size=16'])
 
 /**
  * V8 flags of every long-running process. NODE_OPTIONS does not allow them, so they are arguments of Node.js, and
  * bin/holdfast repeats them.
  */
-export const heapFlags: readonly string[] = [
+export const heapFlags: readonly string[] = unlessLimited([
   // No full collection runs below this size. Node 24 would run several during a start, and then one for every few
   // megabytes that a small heap grows.
   '--initial-old-space-size=96',
   // The reducer discards optimized code in any pause of 8 s. drivers/system/idle-memory.ts waits longer.
   '--no-memory-reducer',
-]
+])
 
 /** With libuv's default of 4 threads, bulk reads delay the syncs that acknowledgements wait for. */
 const ioThreads = '16'

@@ -49,6 +49,11 @@ requires(typeof compose === 'string' ? { [compose]: false } : {}).describe('long
       await run('stop')
       const id = (await run('ps', '--all', '--quiet')).trim()
       expect((await runCommand('docker', ['inspect', '--format', '{{.State.ExitCode}}', id])).output).to.equal('0\n')
+      expect((await runCommand('docker', ['update', '--memory', '256m', '--memory-swap', '256m', id])).code).to.equal(0)
+      await run('start')
+      await until('S3 answers', () => s3('GET'))
+      const commandLine = await run('exec', '-T', 'holdfast', 'cat', '/proc/1/cmdline')
+      expect(commandLine, 'V8 sizes the heap by a small limit').to.match(/^node\0[^-]/)
       await run('up', '--detach', '--force-recreate')
       expect((await until('S3 answers', () => s3('GET'))).text).to.equal('kept')
     } finally {

@@ -14,6 +14,7 @@ const program = `
   flags.withStartFlags(print)
   flags.allowMoreShapes()
   flags.optimizeEarly()
+  flags.scavengeOnOneThread()
 `
 
 function outputOf(args: readonly string[], env: NodeJS.ProcessEnv): string {

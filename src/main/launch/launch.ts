@@ -12,7 +12,14 @@ import { crc32 } from 'node:zlib'
 import { isObjectCommand } from '../../cli/object-commands.ts'
 import { CachedScript } from './cached-script.ts'
 import type * as Programs from './programs.ts'
-import { allowMoreShapes, optimizeEarly, resetHeapFlags, stopPretenuring, withStartFlags } from './v8-flags.ts'
+import {
+  allowMoreShapes,
+  optimizeEarly,
+  resetHeapFlags,
+  scavengeOnOneThread,
+  stopPretenuring,
+  withStartFlags,
+} from './v8-flags.ts'
 
 /** The start of a process ends after this time. */
 const startMs = 500
@@ -69,6 +76,7 @@ export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
   // A command that failed may be misspelled, and has not called its usual functions.
   process.once('exit', (code) => code === 0 && saveCache())
   setTimeout(saveCache, isServer ? serverStartMs : startMs).unref()
+  setTimeout(scavengeOnOneThread, isServer ? serverStartMs : startMs).unref()
   if (isServer) {
     // These wait, because V8 rejects a code cache that was made with other flags. That includes those of Node's modules.
     setTimeout(stopPretenuring, serverLoadMs).unref()

@@ -49,3 +49,8 @@ export function optimizeEarly(): void {
 export function allowMoreShapes(): void {
   if (hasMidTier) setFlags('--max-valid-polymorphic-map-count=10')
 }
+
+/** Few young objects survive, so helper threads cost more than they save, above all when processes share busy cores. */
+export function scavengeOnOneThread(): void {
+  setFlags('--no-parallel-scavenge')
+}

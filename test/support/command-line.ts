@@ -2,6 +2,10 @@
 
 import type { Command } from 'commander'
 import { runCli } from '../../src/cli/cli.ts'
+// The command line loads these on demand, and virtual time would not wait for that.
+import '../../src/cli/data/objects.ts'
+import '../../src/cli/data/sync.ts'
+import '../../src/cli/other-commands.ts'
 import type { Surroundings } from '../../src/cli/context.ts'
 import type { Env } from '../../src/ports/env.ts'
 import { createClient } from '../../src/sdk/client.ts'

@@ -16,7 +16,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/main/report/host.ts': '--unit --lines --output --no-pager --quiet',
   'src/main/node/node-settings.ts': '--max-semi-space-size --initial-old-space-size --no-memory-reducer',
   'src/main/launch/v8-flags.ts':
-    '--allocation-site-pretenuring --no-allocation-site-pretenuring --invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer',
+    '--allocation-site-pretenuring --no-allocation-site-pretenuring --invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer --no-parallel-scavenge',
   'docs/TESTING.md':
     '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',

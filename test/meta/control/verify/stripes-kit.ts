@@ -1,8 +1,6 @@
 /** Failures of stripes and the commands that inspect them, on the simulated cluster. */
 
 import { expect } from 'chai'
-// The command line loads this on demand, and virtual time would not wait for that.
-import '../../../../src/cli/other-commands.ts'
 import type { Fsck } from '../../../../src/sdk/api/maintenance-types.ts'
 import { runHoldfast, type Said } from '../../../support/command-line.ts'
 import type { ListedStripe, StripeCluster } from '../../../support/stripes.ts'

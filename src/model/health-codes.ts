@@ -4,6 +4,7 @@
  */
 
 import { securityCodes } from './access/security-codes.ts'
+import { addressCodes } from './address/codes.ts'
 import { alertCodes } from './alerts/codes.ts'
 import { archiveCodes } from './archive/archive-codes.ts'
 import { diskHealthCodes } from './disks/disk-codes.ts'
@@ -158,6 +159,7 @@ export const healthCodes = {
   ...drillCodes,
   ...spaceCodes,
   ...taskCodes,
+  ...addressCodes,
   FILESYSTEM_SHARED: {
     meaning:
       'Several disks are directories of one filesystem. Its space counts once, and its failure destroys every copy on it. This is a notice: it does not change the verdict, and it is expected with `holdfast up`.',

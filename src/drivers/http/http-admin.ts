@@ -20,6 +20,8 @@ const connectionsMax = 256
 export interface AdminPage {
   /** Why the node is not ready; undefined if it is ready. */
   readonly notReady: () => string | undefined
+  /** The same for `/readyz?passive`, which does not count as the check of a load balancer. */
+  readonly notReadyPassive?: () => string | undefined
   readonly metrics: () => string | Promise<string>
   /** The node's cluster id for the `clusterHeader` response header; undefined before it has joined one. */
   readonly cluster: () => string | undefined
@@ -81,6 +83,7 @@ function tokenProblem(request: IncomingMessage, token: string): string | undefin
 
 function replyTo(page: AdminPage, request: IncomingMessage): Reply {
   if (request.method !== 'GET' && request.method !== 'HEAD') return { status: 405, body: 'only GET and HEAD\n' }
+  if (request.url === '/readyz?passive') return readiness({ ...page, notReady: page.notReadyPassive ?? page.notReady })
   const [path = ''] = (request.url ?? '').split('?')
   const route = adminRoutes.get(path)
   if (route === undefined) return { status: 404, body: 'try /livez, /readyz or /metrics\n' }

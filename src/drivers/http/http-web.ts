@@ -13,6 +13,7 @@ import type { RawWebHandler, WebAnswer, WebHandler, WebRequest, WebStream } from
 import type { BodyTimes } from './http-bodies.ts'
 import { Exchange, lastUnanswered } from './http-exchange.ts'
 import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
+import { Shedding } from './http-shed.ts'
 import { closeAfterDelivery } from '../net/reader-watch.ts'
 
 const handshakeMs = 10_000
@@ -37,6 +38,8 @@ export interface WebServer extends HttpServer {
   connections(): number
   /** From now on, every answer carries `Connection: close`. New connections are still accepted. */
   endKeepAlive(): void
+  /** The same for one second. Repeated calls also close the connections that stay idle. */
+  shed(): void
   /** Accepts no more connections, and closes each one when it is idle, or after `graceMs`. */
   drain(graceMs: number): Promise<void>
 }
@@ -89,7 +92,8 @@ async function listen(
   let server: Server
   let isDraining = false
   const reusesSignals = audience.reusesSignals === true
-  const isLast = (): boolean => isDraining
+  const shedding = new Shedding()
+  const isLast = (): boolean => isDraining || shedding.isActive
   const serving =
     (awaitsContinue: boolean): RequestListener =>
     (request, response) => {
@@ -105,6 +109,7 @@ async function listen(
       sockets.add(socket)
       socket.once('close', () => sockets.delete(socket))
     })
+    server.on(certificate ? 'secureConnection' : 'connection', (socket: Socket) => shedding.add(socket))
     server.on('timeout', (socket: Socket) => {
       closing.get(socket)?.()
       closing.set(socket, closeAfterDelivery(socket, times.stallMs))
@@ -125,6 +130,7 @@ async function listen(
     endKeepAlive: () => {
       isDraining = true
     },
+    shed: () => shedding.renew(),
     drain: async (graceMs) => {
       isDraining = true
       const check = setInterval(() => server.closeIdleConnections(), drainCheckMs)

@@ -38,6 +38,7 @@ async function bind(settings: GatewaySettings, certificate: WatchedCertificate |
   let serving: Serving | undefined
   const admin = await listenAdminPort(settings, certificate, {
     notReady: () => (serving === undefined ? 'the gateway is starting' : serving.check()),
+    notReadyPassive: () => (serving === undefined ? 'the gateway is starting' : serving.notReady()),
     isPublicReason,
     metrics: () => serving?.metrics() ?? '',
   })

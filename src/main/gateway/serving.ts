@@ -4,6 +4,7 @@ import { parseRange } from '../../core/auth/ip-address.ts'
 import { copiesNeeded } from '../../core/meta/objects/acks.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import type { Site } from '../../core/s3/request/head.ts'
+import { shedSignal } from '../../drivers/http/http-shed.ts'
 import { listenRawWeb, type WebOptions } from '../../drivers/http/http-web.ts'
 import { createDigests } from '../../drivers/digests/digests.ts'
 import { HashThreads } from '../../drivers/digests/hash-threads.ts'
@@ -140,6 +141,8 @@ async function listen(
     times: overrides.times,
     malformed: { type: xmlType, text: xmlDeclaration + errorXml(notHttp, { id: '' }).markup },
   })
+  process.on(shedSignal, server.shed)
+  cleanups.add(() => void process.off(shedSignal, server.shed))
   const records = new CallRecords(env.clock, { ...env, ...parts, meter, ...overrides })
   let objects: ObjectsPort | undefined
   cleanups.add(() => Promise.all([watch.stop(), server.drain(settings.drainMs), objects?.close(settings.drainMs)]))

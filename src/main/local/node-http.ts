@@ -57,6 +57,11 @@ export async function isReady(http: string, excused?: string): Promise<boolean> 
   return answer?.status === 200 || (excused !== undefined && answer?.text.includes(excused) === true)
 }
 
+/** Waits long for a slow gateway. A passive check lets its probes rest. */
+export async function isGatewayReady(http: string, isPassive: boolean): Promise<boolean> {
+  return (await ask(http, isPassive ? 'readyz?passive' : 'readyz', 15_000))?.status === 200
+}
+
 /** The cluster id of a ready node. Empty for versions before 0.2.0; undefined if the node is not ready. */
 export async function clusterServed(http: string): Promise<string | undefined> {
   const answer = await ask(http, 'readyz', longTimeoutMs)

@@ -6,6 +6,7 @@ import { isIP, isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { shellWord } from '../../base/shell-word.ts'
 import type { ConfigValues } from '../../config/values.ts'
+import { claimedAddress } from '../../drivers/address/unit-socket.ts'
 import { hostName } from '../../drivers/system/machine-id.ts'
 import { defaultPorts, hostOf, isLoopbackHost, withoutBrackets } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -47,10 +48,13 @@ export function localHost(listen: string): string {
 }
 
 /** The addresses at which other machines may reach this one. IPv6 counts only where there is no IPv4. */
-export function ownAddresses(interfaces: ReturnType<typeof networkInterfaces> = networkInterfaces()): string[] {
+export function ownAddresses(
+  interfaces: ReturnType<typeof networkInterfaces> = networkInterfaces(),
+  floating: string | undefined = claimedAddress(),
+): string[] {
   const all = Object.entries(interfaces)
     .flatMap(([name, addresses = []]) => (localBridge.test(name) ? [] : addresses))
-    .filter(({ internal, address }) => !internal && !/^(169\.254\.|fe80:)/.test(address))
+    .filter(({ internal, address }) => !internal && address !== floating && !/^(169\.254\.|fe80:)/.test(address))
   const version4 = all.filter(({ family }) => family === 'IPv4')
   return (version4.length > 0 ? version4 : all).map(({ address }) => address)
 }

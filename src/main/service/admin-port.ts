@@ -31,7 +31,7 @@ function materialOf({ current }: WatchedCertificate): AdminSecurity['server'] {
 export async function listenAdminPort(
   { admin, metricsToken }: Pick<ServiceSettings, 'admin' | 'metricsToken'>,
   certificate: WatchedCertificate | undefined,
-  page: Pick<AdminPage, 'notReady' | 'metrics' | 'isPublicReason'>,
+  page: Pick<AdminPage, 'notReady' | 'notReadyPassive' | 'metrics' | 'isPublicReason'>,
 ): Promise<AdminPort | undefined> {
   if (admin === undefined) return undefined
   const security = certificate && { server: materialOf(certificate), metricsToken, audit: undefined }

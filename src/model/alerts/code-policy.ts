@@ -45,6 +45,8 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   META_LOW_SPACE: urgent,
   DELETES_HELD: urgent,
   GATEWAY_DOWN: urgent,
+  ADDRESS_NO_HOLDER: urgent,
+  ADDRESS_SEVERAL_HOLDERS: urgent,
 
   ALERT_FAILING: after(5 * minute),
   TASK_STOPPED: after(minute),
@@ -53,6 +55,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   SPACE_LOW: after(5 * minute),
   META_FILLING_UP: after(5 * minute),
   REPAIR_STUCK: after(5 * minute),
+  ADDRESS_AT_RISK: after(5 * minute),
   NODE_ADDRESS: after(5 * minute),
   NODE_SUSPECT: after(5 * minute),
   DISK_FAILING: after(minute),

@@ -1,0 +1,50 @@
+/** Follows the leader's plan for the floating address. Without a plan it has no timer and no socket. */
+
+import type { AddressPlan, AddressReport } from '../../model/address/plan.ts'
+import { Candidacy } from './candidacy.ts'
+import type { AddressEnv } from './ports.ts'
+
+export class FloatingAddress {
+  readonly #env: AddressEnv
+  readonly #name: string
+  readonly #onNews: () => void
+  #candidacy: Candidacy | undefined
+  #reported = ''
+  #isLeaving = false
+
+  /** `onNews` is called when the leader should get a new report. */
+  constructor(env: AddressEnv, name: string, onNews: () => void) {
+    this.#env = env
+    this.#name = name
+    this.#onNews = onNews
+  }
+
+  get report(): AddressReport | undefined {
+    return this.#candidacy?.report
+  }
+
+  follow(plan: AddressPlan | undefined): void {
+    if (this.#isLeaving) return
+    if (plan?.address !== this.#candidacy?.plan.address) this.close()
+    if (plan === undefined) return
+    this.#candidacy ??= new Candidacy(this.#env, this.#name, plan, () => this.#compare())
+    this.#candidacy.plan = plan
+  }
+
+  /** Call it before the gateway stops. If no other machine can take the address, it stays until `close`. */
+  async handOver(): Promise<void> {
+    this.#isLeaving = true
+    await this.#candidacy?.leave()
+  }
+
+  close(): void {
+    this.#candidacy?.close()
+    this.#candidacy = undefined
+  }
+
+  #compare(): void {
+    const text = JSON.stringify(this.report)
+    if (text !== this.#reported) this.#onNews()
+    this.#reported = text
+  }
+}

@@ -1,4 +1,4 @@
-/** The disks of one container (disk changes, rules 1 to 5). test/long/replacement has three machines and real mounts. In order. */
+/** The disks of one container (disk change rules 1 to 5). test/long/replacement has three machines and real mounts. In order. */
 
 import { mkdirSync, readdirSync } from 'node:fs'
 import { expect } from 'chai'

@@ -1,4 +1,4 @@
-/** Decides whether a node's metrics may hold names (docs/SECURITY.md, rule 4). */
+/** Decides whether a node's metrics may hold names (security rule 4). */
 
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 

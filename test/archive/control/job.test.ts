@@ -200,7 +200,7 @@ describe('the job of an archive', () => {
   )
 
   it(
-    'rule 10: reports a failed rehearsal, and keeps its damaged files and cursor over a restart',
+    'archive rule 10: reports a failed rehearsal, and keeps its damaged files and cursor over a restart',
     onSite(async (site) => {
       const { archives, status } = await start(site, {}, async ({ archive, point, cursor }) => {
         const names: string[] = []
@@ -222,7 +222,7 @@ describe('the job of an archive', () => {
   )
 
   it(
-    'rule 9: the leader finds the point late while no archiver reports',
+    'archive rule 9: the leader finds the point late while no archiver reports',
     onSite(async (site) => {
       const { archives, stop, status } = await start(site, { everyMs: 10_000 })
       await archives.run({ wait: true })
@@ -238,7 +238,7 @@ describe('the job of an archive', () => {
   )
 
   it(
-    'rule 8: writes nothing to a read-only archive',
+    'archive rule 8: writes nothing to a read-only archive',
     onSite(async (site) => {
       const { archives, files } = await start(site, { readOnly: true })
       expect(await archives.points()).to.eql({ points: [], unreadable: 0 })

@@ -77,7 +77,7 @@ describe('the schedule of an archive', () => {
     expect(codesAt(then - 365 * day, steady)).to.eql(['ARCHIVE_LATE', 'REHEARSAL_OVERDUE'])
   })
 
-  it('rule 9: is late after two intervals, unless the first point still advances', () => {
+  it('archive rule 9: is late after two intervals, unless the first point still advances', () => {
     expect([codesAt(then + 2 * hour, steady), codesAt(then + 2 * hour + 1, steady)]).to.eql([[], ['ARCHIVE_LATE']])
     const first = (secondsLeft: number | null): ArchiveState => ({
       running: { point: { work: '', subject: '', unit: 'bytes', done: 1, total: 2, secondsLeft } },
@@ -85,14 +85,14 @@ describe('the schedule of an archive', () => {
     expect([codesAt(then + day, first(60)), codesAt(then + day, first(null))]).to.eql([[], ['ARCHIVE_LATE']])
   })
 
-  it('rules 3 and 10: reports a partial point, a skipped or overdue rehearsal, and a key that is not exported', () => {
+  it('archive rules 3 and 10: reports a partial point, a skipped or overdue rehearsal, and a key that is not exported', () => {
     expect(codesAt(then, { ...steady, newest: { ...point, state: 'partial' } })).to.eql(['ARCHIVE_PARTIAL'])
     expect(codesAt(then, { ...steady, rehearsal: { ...proven, outcome: 'skipped' } })).to.eql(['REHEARSAL_SKIPPED'])
     expect(codesAt(then, { ...steady, proven: { ...proven, timeMs: then - 10 * day } })).to.eql(['REHEARSAL_OVERDUE'])
     expect(codesAt(then, steady, false)).to.eql(['ARCHIVE_KEY_NOT_EXPORTED'])
   })
 
-  it('rule 11: scales the estimate of a full restore to the newest point', () => {
+  it('archive rule 11: scales the estimate of a full restore to the newest point', () => {
     expect(statusAt(then, steady).fullRestoreMs).to.equal(2 * hour)
   })
 })

@@ -59,7 +59,7 @@ describe('the image of a point', () => {
     await fc.assert(property, { seed: 70, numRuns: 40 })
   })
 
-  it('rule 4: has no parity, does not change with a seal, and lowers the replica limit', async () => {
+  it('archive rule 4: has no parity, does not change with a seal, and lowers the replica limit', async () => {
     const { world, lease } = new Uploader()
     const on = (disk: number) => ({ disk, generation: world.disk(disk).generation })
     world.register('n4', [id(0xd4)])
@@ -115,7 +115,7 @@ describe('the image of a point', () => {
   )
 
   it(
-    'rule 8: loads with jobs paused, expiry held, locks kept and volumes detached',
+    'archive rule 8: loads with jobs paused, expiry held, locks kept and volumes detached',
     onSite(
       async ({ store }) => {
         await store.buckets.create('cache')

@@ -39,7 +39,7 @@ async function suspendedPass(site: TestArchive, random: Seeded): Promise<() => P
 }
 
 describe('archive pruning in random histories', () => {
-  it('rule 5: a former lease holder harms no listed point, and no unused file stays', async () => {
+  it('archive rule 5: a former lease holder harms no listed point, and no unused file stays', async () => {
     for (let seed = 1; seed <= Number(process.env['PRUNE_SEEDS'] ?? 6); seed++) {
       const [site, random] = [new TestArchive(seed), new Seeded(seed)]
       const sleepers: (() => Promise<void>)[] = []

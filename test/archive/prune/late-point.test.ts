@@ -10,7 +10,7 @@ import { dayMs } from './kit.ts'
 
 describe('a suspended archiver', () => {
   it(
-    'rule 5: stores no point when it wakes up two days after its lease was confirmed',
+    'archive rule 5: stores no point when it wakes up two days after its lease was confirmed',
     onArchiver({}, async (cluster, archiver) => {
       await cluster.put('a', 1)
       const s3 = new MemoryS3(archiver.env)

@@ -22,7 +22,7 @@ describe('archive pruning', () => {
     for (const name of site.names(prefix)) site.files.stored.get(name)?.bytes.fill(7, 20, 30)
   }
 
-  it('rule 5: marks a pack, and deletes it when a day has passed by both clocks', async () => {
+  it('archive rule 5: marks a pack, and deletes it when a day has passed by both clocks', async () => {
     assert.equal((await site.prune()).removedPoints, 1)
     assert.ok((await markedFiles(site.open())).has(old.name))
     site.pass(dayMs - 1)
@@ -37,7 +37,7 @@ describe('archive pruning', () => {
     assert.deepEqual([site.has(old), site.names('marks/'), await site.wholePoints()], [false, [], ['p2']])
   })
 
-  it('rule 5: a marked pack that a late point names stays, and stays marked', async () => {
+  it('archive rule 5: a marked pack that a late point names stays, and stays marked', async () => {
     await site.prune()
     await site.point([old])
     await site.pruneFully()
@@ -53,14 +53,14 @@ describe('archive pruning', () => {
     assert.deepEqual([site.has(old), site.names('marks/')], [false, []])
   })
 
-  it('rule 6: keeps a rehearsed point, and one that a get starts to read during the pass', async () => {
+  it('archive rule 6: keeps a rehearsed point, and one that a get starts to read during the pass', async () => {
     await site.point([])
     const protectedIds = new Set(['p1'])
     await site.pruneFully({ protectedIds, confirmLease: async () => void protectedIds.add('p2') })
     assert.deepEqual([await site.wholePoints(), site.names('marks/')], [['p1', 'p2', 'p3'], []])
   })
 
-  it('rule 6: keeps the files of a point that the store has locked, and deletes a locked pack later', async () => {
+  it('archive rule 6: keeps the files of a point that the store has locked, and deletes a locked pack later', async () => {
     const orphan = await site.pack(site.storeMs + 2 * dayMs)
     await site.files.lock('points/p1.point', site.storeMs + 2 * dayMs)
     await site.pruneFully()
@@ -70,7 +70,7 @@ describe('archive pruning', () => {
     assert.deepEqual([site.has(old), site.has(orphan)], [false, false])
   })
 
-  it('rule 6: reports a missing pack, and keeps the newest point that lacks none', async () => {
+  it('archive rule 6: reports a missing pack, and keeps the newest point that lacks none', async () => {
     site.files.stored.delete(fresh.name)
     const { missingFiles, stopped } = await site.pruneFully()
     assert.deepEqual([missingFiles, stopped, site.has(old)], [[fresh.name], undefined, true])
@@ -95,7 +95,7 @@ describe('archive pruning', () => {
     'a listing that omits a point': [() => hide(/^points\/p3/, 1), /point p3 appeared/],
   }
   for (const [name, [cause, message]] of Object.entries(stops)) {
-    it(`rule 5: ${name} stops all deletion, with the cause`, async () => {
+    it(`archive rule 5: ${name} stops all deletion, with the cause`, async () => {
       await site.prune()
       await site.point([await site.pack()])
       site.pass(2 * dayMs)
@@ -106,7 +106,7 @@ describe('archive pruning', () => {
     })
   }
 
-  it('rule 5: an error of any read stops all deletion', async () => {
+  it('archive rule 5: an error of any read stops all deletion', async () => {
     await site.prune()
     await site.point([shared])
     site.pass(dayMs)
@@ -123,7 +123,7 @@ describe('archive pruning', () => {
     assert.ok(!site.has(old))
   })
 
-  it('rule 5: changes nothing without the lease', async () => {
+  it('archive rule 5: changes nothing without the lease', async () => {
     const confirmLease = (): Promise<void> => Promise.reject(new StoreError('FENCED', 'the lease has ended'))
     for (const makeWork of [() => undefined, () => site.pack(), () => site.pass(dayMs)]) {
       await Promise.resolve(makeWork())

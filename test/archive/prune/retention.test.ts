@@ -52,12 +52,12 @@ const count = (length: number): number[] => [...Array(length).keys()]
 const steadyHours = [...count(48), ...count(28).map((day) => 24 * (day + 2))]
 
 describe('archive retention', () => {
-  it('rule 6: keeps every point for 2 days, and the first of each day for 30', () => {
+  it('archive rule 6: keeps every point for 2 days, and the first of each day for 30', () => {
     assert.deepEqual(new History().run(40 * dayMs).agesIn(hourMs), steadyHours)
     assert.deepEqual(new History().run(70 * dayMs, 7 * dayMs).agesIn(dayMs), [0, 7, 14, 21, 28])
   })
 
-  it('rule 6: neither a flood of later points nor a partial one displaces the first complete point of a day', () => {
+  it('archive rule 6: neither a flood of later points nor a partial one displaces the first complete point of a day', () => {
     const history = new History()
     const firsts = [history.add('partial'), history.add()]
     history.run(200_000, 1000).run(5 * dayMs)
@@ -67,7 +67,7 @@ describe('archive retention', () => {
     )
   })
 
-  it('rule 6: keeps the newest complete point, the newest point and a later draft at any age', () => {
+  it('archive rule 6: keeps the newest complete point, the newest point and a later draft at any age', () => {
     const history = new History()
     const made = (['complete', 'complete', 'partial', 'draft', 'partial', 'draft'] as const).map((one) =>
       history.add(one),
@@ -77,7 +77,7 @@ describe('archive retention', () => {
     assert.deepEqual(history.prune(), [made[0], made[2], made[3]])
   })
 
-  it('rule 6: a stop of two months costs a quarter of the history, and the rest expires later', () => {
+  it('archive rule 6: a stop of two months costs a quarter of the history, and the rest expires later', () => {
     const history = new History().run(40 * dayMs)
     history.trueMs += 60 * dayMs
     history.prune()
@@ -85,7 +85,7 @@ describe('archive retention', () => {
     assert.deepEqual(history.run(31 * dayMs - hourMs).agesIn(hourMs), steadyHours)
   })
 
-  it('rule 6: nothing expires while confirmed time is held', () => {
+  it('archive rule 6: nothing expires while confirmed time is held', () => {
     const history = new History().run(40 * dayMs)
     const { confirmedMs } = history.now
     for (const _ of count(60)) {
@@ -95,7 +95,7 @@ describe('archive retention', () => {
     }
   })
 
-  it('rule 6: one clock that jumps at random ends no point or lock early, and keeps none forever', () => {
+  it('archive rule 6: one clock that jumps at random ends no point or lock early, and keeps none forever', () => {
     for (const seed of count(30)) {
       const random = new Seeded(seed)
       const history = new History()

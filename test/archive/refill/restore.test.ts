@@ -14,7 +14,7 @@ describe('archive: chunks that await refill', () => {
     [1, 2],
     [3, 1],
   ] as const) {
-    it(`rule 8: are UNAVAILABLE, and shown as a restore that resumes after a crash, on ${nodes} disks`, () =>
+    it(`archive rule 8: are UNAVAILABLE, and shown as a restore that resumes after a crash, on ${nodes} disks`, () =>
       simulated({ nodes, seed, from }, async (rig) => {
         expect(await failureOf(rig.read('key-0'))).to.match(/^UNAVAILABLE .*restore from the archive/)
         expect(await rig.refill({ isSource: false })).to.include({ chunks: 0, unsupplied: 0 })

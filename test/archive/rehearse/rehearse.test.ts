@@ -91,7 +91,7 @@ describe('archive: a rehearsal', () => {
     expect(await run({ cursor })).to.include({ outcome: 'passed', readBytes: 2100 })
   })
 
-  it('rule 11: reports the share that it has read, and names damaged packs and table copies', async () => {
+  it('archive rule 11: reports the share that it has read, and names damaged packs and table copies', async () => {
     const { files, run, names } = await archived({ bytes: 12_000 })
     expect(await run()).to.include({ outcome: 'passed', readBytes: 6000, shareRead: 0.5, fullRestoreMs: 5 })
     const table = [...files.stored.keys()].find((name) => name.startsWith('tables/'))!
@@ -112,7 +112,7 @@ describe('archive: a rehearsal', () => {
     expect((await (await archived({ packKey: new Uint8Array(32) })).run(now)).cause).to.include('master key')
   })
 
-  it('rule 10: is skipped without space, and stops when half of the room is gone', async () => {
+  it('archive rule 10: is skipped without space, and stops when half of the room is gone', async () => {
     const { run } = await archived({ bytes: 6000 })
     expect(await run({}, { roomBytes: async () => 2 ** 28 })).to.include({ outcome: 'skipped', shareRead: 1 })
     const rooms = [2 ** 31, 2 ** 30 - 1]
@@ -121,7 +121,7 @@ describe('archive: a rehearsal', () => {
     expect(`${outcome}: ${cause}`).to.match(/^skipped: it needs more than 1/)
   })
 
-  it('rule 11: scales its estimate from a changing sample of small and large chunks', async () => {
+  it('archive rule 11: scales its estimate from a changing sample of small and large chunks', async () => {
     const chunks = Array.from({ length: 4000 }, (_, id) => ({ ...chunkOf(id, 1), length: id < 3900 ? 100 : 2 ** 20 }))
     const head = { chunks: 4000, bytes: 390_000 + 100 * 2 ** 20 }
     const samples = [0.01, 0.07].map((unit) => new Sample({ unit: () => unit }, head, 2 ** 24))

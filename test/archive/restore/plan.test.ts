@@ -15,7 +15,7 @@ describe('the space check of a restore', () => {
     () =>
       checkSpace(totals, room(0, 1), disks)
 
-  it('rule 4: needs a replica for each disk, up to three', () => {
+  it('archive rule 4: needs a replica for each disk, up to three', () => {
     expect(check(room(1, 11))).not.to.throw()
     expect(check(room(1, 9))).to.throw(/for 1 replica,.*--refill later/)
     expect(check(room(1, 100), room(2, 9))).to.throw('for 2 replicas')

@@ -15,7 +15,7 @@ const rate = chunkBytes / 10
 
 describe('making a point', () => {
   it(
-    'rule 1: writes the point last, sends only new chunks, and never deduplicates by root',
+    'archive rule 1: writes the point last, sends only new chunks, and never deduplicates by root',
     onArchiver({}, async (cluster, archiver) => {
       await archiver.assertHolds(await archiver.run(), [])
       const a = await cluster.put('a', 3.5)
@@ -38,7 +38,7 @@ describe('making a point', () => {
   )
 
   it(
-    'rule 4: decodes stripes, and sends no parity',
+    'archive rule 4: decodes stripes, and sends no parity',
     onArchiver({ nodes: 6 }, async (cluster, archiver) => {
       const a = await cluster.put('a', 8)
       const [stripe] = await cluster.convert()
@@ -50,7 +50,7 @@ describe('making a point', () => {
   )
 
   it(
-    'rule 3: is partial with the names of lost objects, unless an earlier point holds them',
+    'archive rule 3: is partial with the names of lost objects, unless an earlier point holds them',
     onArchiver({}, async (cluster, archiver) => {
       const held = await cluster.put('held', 1)
       await archiver.run()
@@ -69,7 +69,7 @@ describe('making a point', () => {
   )
 
   it(
-    'rule 5: rewrites a half-dead pack, also the chunks that only the archive has',
+    'archive rule 5: rewrites a half-dead pack, also the chunks that only the archive has',
     onArchiver({}, async (cluster, archiver) => {
       const kept = [await cluster.put('a', 1), await cluster.put('lost', 1)]
       for (const key of ['b', 'c']) await cluster.put(key, 1)
@@ -89,7 +89,7 @@ describe('making a point', () => {
 
   for (const fault of ['marked', 'damaged', 'unreadable']) {
     it(
-      `rule 5: names no ${fault} file`,
+      `archive rule 5: names no ${fault} file`,
       onArchiver({}, async (cluster, archiver) => {
         const a = await cluster.put('a', 2)
         const names = await archiver.named(await archiver.run())
@@ -126,7 +126,7 @@ describe('making a point', () => {
   )
 
   it(
-    "rule 2: inherits only what the point's key opens, and never starts again for lack of a key",
+    "archive rule 2: inherits only what the point's key opens, and never starts again for lack of a key",
     onArchiver({}, async (cluster, archiver) => {
       const newer = cluster.content(32)
       const a = await cluster.put('a', 2)
@@ -200,7 +200,7 @@ describe('the locks of a point', () => {
   }
 
   it(
-    "rule 7: cover every file in use by the store's clock, and are seldom extended",
+    "archive rule 7: cover every file in use by the store's clock, and are seldom extended",
     onArchiver({}, async (cluster, archiver) => {
       await cluster.put('before', 1)
       await archiver.run()
@@ -216,7 +216,7 @@ describe('the locks of a point', () => {
   )
 
   it(
-    'rule 7: count from the end of a long run, and a pack that has vanished is sent again',
+    'archive rule 7: count from the end of a long run, and a pack that has vanished is sent again',
     onArchiver({}, async (cluster, archiver) => {
       const a = await cluster.put('a', 1)
       await archiver.run({ lockMs })

@@ -28,14 +28,14 @@ describe("an archive's points and packs", () => {
     damaged = []
   })
 
-  it('rule 1: equal content gets new random names, and a point names all its files', async () => {
+  it('archive rule 1: equal content gets new random names, and a point names all its files', async () => {
     const points = [await addPoint(open(), 1, chunks), await addPoint(open(), 2, chunks)]
     expect(names('packs/')).to.have.length(2)
     expect(names().filter((name) => !isDataFile(name))).to.deep.equal(names('points/'))
     expect([...new Set((await collected(open().filesOf(points))).flat())]).to.have.members(names())
   })
 
-  it('rule 1: a chunk is known by its id, length and root', async () => {
+  it('archive rule 1: a chunk is known by its id, length and root', async () => {
     const chunk = chunkOf(1, 'first')
     const points = [await addPoint(open(), 1, [chunk])]
     const others = [{ ...chunk, id: 2 }, { ...chunk, length: 4 }, chunkOf(1, 'other')]
@@ -49,7 +49,7 @@ describe("an archive's points and packs", () => {
     expect(await outcomes(open(), [wrong], [chunk])).to.deep.equal(['CORRUPT'])
   })
 
-  it('rule 2: files show no plain text, and open only under their own names', async () => {
+  it('archive rule 2: files show no plain text, and open only under their own names', async () => {
     const points = [await addPoint(open(), 1, chunks)]
     await addPoint(open(), 2, chunks)
     for (const { bytes } of files.stored.values()) expect(Buffer.from(bytes).includes('secret')).to.equal(false)
@@ -61,7 +61,7 @@ describe("an archive's points and packs", () => {
     expect((await open().points()).unreadable.map(({ id }) => id)).to.deep.equal(['p3'])
   })
 
-  it('rule 2: a master key opens its own and all earlier points, and no later one', async () => {
+  it('archive rule 2: a master key opens its own and all earlier points, and no later one', async () => {
     const keys = [masterKey, randomBytes(32), randomBytes(32)]
     // The last point comes from a member that lags behind the rotation.
     for (const [at, key] of [...keys, masterKey].entries()) {

@@ -44,7 +44,7 @@ describe("an archive's files in an S3 store", () => {
     bucket = s3.createBucket('safe')
   })
 
-  it('rule 7: reads look beneath delete markers and well-formed overwrites', async () => {
+  it('archive rule 7: reads look beneath delete markers and well-formed overwrites', async () => {
     bucket.enableObjectLock()
     const point = await addPoint(open(), 1, chunks)
     await addPoint(open(), 1, [chunkOf(1, 5)])
@@ -57,7 +57,7 @@ describe("an archive's files in an S3 store", () => {
     expect(await outcomes(open(), points, chunks)).to.deep.equal(['ok'])
   })
 
-  it('rule 7: reads pass over a backdated version', async () => {
+  it('archive rule 7: reads pass over a backdated version', async () => {
     bucket.enableObjectLock()
     s3.intercept = ({ method, key }) => {
       if (method === 'PUT') bucket.put(key, Buffer.from('HFPOINT1'.repeat(20)))
@@ -67,7 +67,7 @@ describe("an archive's files in an S3 store", () => {
     expect(await outcomes(open(), (await open().points()).points, chunks)).to.deep.equal(['ok'])
   })
 
-  it("rule 7: a lock grows beneath a delete marker, never shrinks, and ends by the store's clock", async () => {
+  it("archive rule 7: a lock grows beneath a delete marker, never shrinks, and ends by the store's clock", async () => {
     bucket.enableObjectLock()
     s3.skewMs = -100 * dayMs
     const nowMs = await files().nowMs()
@@ -85,7 +85,7 @@ describe("an archive's files in an S3 store", () => {
     expect((await failureOf(files().lock(name, nowMs + 9 * dayMs))).code).to.equal('NOT_FOUND')
   })
 
-  it('rule 7: the probe refuses expiry and cold storage, but only on its prefix', async () => {
+  it('archive rule 7: the probe refuses expiry and cold storage, but only on its prefix', async () => {
     const expiry = '<Expiration><Days>30</Days></Expiration>'
     const moves = (to: string): string => `<Transition><Days>0</Days><StorageClass>${to}</StorageClass></Transition>`
     for (const rule of [
@@ -116,7 +116,7 @@ describe("an archive's files in an S3 store", () => {
     expect((await probe()).warnings.join()).to.include('cannot read the lifecycle rules')
   })
 
-  it('rule 7: the probe refuses --lock unless the store enforces locks', async () => {
+  it('archive rule 7: the probe refuses --lock unless the store enforces locks', async () => {
     expect((await failureOf(probe({ lockMs: dayMs }))).message).to.include('does not have it')
     bucket.enableObjectLock()
     await probe({ lockMs: dayMs })

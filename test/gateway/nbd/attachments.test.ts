@@ -111,7 +111,7 @@ describe('the attachments of an NBD server', function () {
   })
 })
 
-describe('an NBD server that loses a volume (rule 10)', function () {
+describe('an NBD server that loses a volume (volume rule 10)', function () {
   this.timeout(30_000)
   const serve = useServers()
 

@@ -135,7 +135,7 @@ describe('NBD requests', function () {
   })
 })
 
-describe('bad NBD requests (rule 13)', function () {
+describe('bad NBD requests (volume rule 13)', function () {
   this.timeout(30_000)
   const serve = useServers()
 

@@ -55,7 +55,7 @@ requires('minio').describe('long: the commands of the archive', () => {
   })
   after(() => minio?.stop())
 
-  it('rule 2: add refuses until the master key is exported, and names the cause of bad input', async () => {
+  it('archive rule 2: add refuses until the master key is exported, and names the cause of bad input', async () => {
     expect(await refused(`add --to ${url}`)).to.include('master-key export')
     await machine('a').ok(`master-key export ${machine.path('key')}`)
     expect(await refused(`add --to ${minio.origin}/absent`)).to.include('NoSuchBucket')

@@ -17,7 +17,7 @@ describe('a run in a changing cluster', function () {
   this.timeout(60_000)
 
   it(
-    'rule 3: renews its claim, which keeps only the image, also after a restart of meta',
+    'archive rule 3: renews its claim, which keeps only the image, also after a restart of meta',
     onArchiver({ nodes: 1, minutesMax: 90 }, async (cluster, archiver) => {
       const a = await cluster.put('a', 2, { replicas: 1 })
       const point = await archiver.runAfterImage(async () => {
@@ -59,7 +59,7 @@ describe('a run in a changing cluster', function () {
   )
 
   it(
-    'rule 3: keeps its packs and takes new images while its claim yields',
+    'archive rule 3: keeps its packs and takes new images while its claim yields',
     onArchiver({}, async (cluster, archiver) => {
       const { admin, chunks } = cluster.store
       const still = await cluster.put('still', 20)

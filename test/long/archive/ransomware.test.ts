@@ -49,7 +49,7 @@ requires('minio').describe('long: a locked archive in MinIO', () => {
     }
   })
 
-  it('rule 7: keeps its files when the admin key destroys the data, shortens --keep and rotates the master key', async () => {
+  it('archive rule 7: keeps its files when the admin key destroys the data, shortens --keep and rotates the master key', async () => {
     const old = machine('old')
     const locked = await versions()
     await old.s3('PUT', '/photos/first-0', 'overwritten')
@@ -74,7 +74,7 @@ requires('minio').describe('long: a locked archive in MinIO', () => {
     await old.kill()
   })
 
-  it("rule 7: keeps them when the store's key deletes, overwrites and expires all", async () => {
+  it("archive rule 7: keeps them when the store's key deletes, overwrites and expires all", async () => {
     const { client } = site.peer
     const attempt = (sent: Promise<unknown>): Promise<unknown> => sent.catch(() => undefined)
     const refused = await machine('new').refusal(site.restoreFlags, site.peer.environment)
@@ -95,7 +95,7 @@ requires('minio').describe('long: a locked archive in MinIO', () => {
     expect(await attempt(client.send(new DeleteBucketCommand({ Bucket })))).to.equal(undefined)
   })
 
-  it('rule 7: restores the newest locked point with the exported key', async () => {
+  it('archive rule 7: restores the newest locked point with the exported key', async () => {
     const { stdout, stderr } = await succeeds(site.restore(machine('new'), '--single').ended)
     expect(stdout).to.include(`restored point ${points[1]}`)
     expect(stderr).to.match(/skipped \d+ newer points/)
@@ -104,7 +104,7 @@ requires('minio').describe('long: a locked archive in MinIO', () => {
     await machine('new').stop()
   })
 
-  it('rule 7: restores an earlier one with --point', async () => {
+  it('archive rule 7: restores an earlier one with --point', async () => {
     const target = machine('earlier')
     await succeeds(site.restore(target, '--single', '--point', points[0]!).ended)
     await target.startAsUnit()

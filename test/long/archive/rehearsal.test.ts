@@ -91,7 +91,7 @@ requires('minio').describe('long: the rehearsal of an archive', () => {
     await machine('a').ok('archive run --wait')
   })
 
-  it('rule 11: reads objects of each kind and a volume, reports its figures, and leaves nothing', async () => {
+  it('archive rule 11: reads objects of each kind and a volume, reports its figures, and leaves nothing', async () => {
     const { code, stdout, stderr } = await machine('a').cli('archive rehearse --wait --json')
     expect(code, stderr + log()).to.equal(0)
     const report = JSON.parse(stdout) as Rehearsal
@@ -102,7 +102,7 @@ requires('minio').describe('long: the rehearsal of an archive', () => {
     expect(JSON.stringify(http.bodies('/chat'))).not.to.include('rehearsal-')
   })
 
-  it('rule 10: refills only the ranges that it reads of objects and volumes above its budget', async () => {
+  it('archive rule 10: refills only the ranges that it reads of objects and volumes above its budget', async () => {
     const [access, masterKeys] = [
       readArchiveAccess(site.url, {}, site.peer.environment),
       readMasterKeys(site.keyFile, {}),
@@ -135,7 +135,7 @@ requires('minio').describe('long: the rehearsal of an archive', () => {
     expect(stdout).to.include('ARCHIVE_DAMAGED').and.not.include('REHEARSAL_')
   })
 
-  it('rule 10: connects only to itself and the store, writes no key, and its death is a health code', async () => {
+  it('archive rule 10: connects only to itself and the store, writes no key, and its death is a health code', async () => {
     const found = await suspended()
     try {
       const sockets = socketsOf(found)

@@ -66,7 +66,7 @@ requires('minio').describe('long: failures of a restore from the archive', () =>
     expect(await refusal('foreign')).to.include('needs an empty data directory')
   })
 
-  it('rule 8: continues after a kill at each step, and through throttling', async () => {
+  it('archive rule 8: continues after a kill at each step, and through throttling', async () => {
     const target = machine('killed')
     await restoreUntil(target, 'tables')
     await target.kill()
@@ -89,7 +89,7 @@ requires('minio').describe('long: failures of a restore from the archive', () =>
     await target.stop()
   })
 
-  it('rule 8: a plain start continues a stopped restore', async () => {
+  it('archive rule 8: a plain start continues a stopped restore', async () => {
     const target = machine('stopped')
     await restoreUntil(target, 'packs')
     const ended = await target.stop()
@@ -101,7 +101,7 @@ requires('minio').describe('long: failures of a restore from the archive', () =>
     await target.stop()
   })
 
-  it('rule 8: with --refill later, data is unavailable until the printed commands have run', async () => {
+  it('archive rule 8: with --refill later, data is unavailable until the printed commands have run', async () => {
     const target = machine('later')
     const { stdout } = await succeeds(site.restore(target, ...flags, '--refill', 'later').ended)
     await target.startAsUnit()

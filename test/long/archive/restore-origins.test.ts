@@ -46,7 +46,7 @@ requires('minio').describe('long: the originals and machines of a restore from t
     await old.stop()
   })
 
-  it('rule 8: opens a point with a later key, and sends nothing until its jobs are resumed', async () => {
+  it('archive rule 8: opens a point with a later key, and sends nothing until its jobs are resumed', async () => {
     const target = machine('new')
     receiver.requests.length = 0
     const { stdout } = await succeeds(
@@ -76,17 +76,20 @@ requires('minio').describe('long: the originals and machines of a restore from t
     await target.stop()
   })
 
-  requires({ 'the right to mount': probe !== undefined }).it('rule 4: refuses a disk that is too small', async () => {
-    const small = (await smallFilesystem(60))!
-    try {
-      const { code, stderr } = await site.restore(machine('small'), ...earlier, '--disk', small.directory).ended
-      expect(code, stderr).to.equal(6)
-      expect(stderr).to.include('give larger disks')
-      expect([existsSync(machine('small').dir), readdirSync(small.directory)]).to.eql([false, []])
-    } finally {
-      await small.remove()
-    }
-  })
+  requires({ 'the right to mount': probe !== undefined }).it(
+    'archive rule 4: refuses a disk that is too small',
+    async () => {
+      const small = (await smallFilesystem(60))!
+      try {
+        const { code, stderr } = await site.restore(machine('small'), ...earlier, '--disk', small.directory).ended
+        expect(code, stderr).to.equal(6)
+        expect(stderr).to.include('give larger disks')
+        expect([existsSync(machine('small').dir), readdirSync(small.directory)]).to.eql([false, []])
+      } finally {
+        await small.remove()
+      }
+    },
+  )
 
   requires('setpriv', { root: process.geteuid?.() === 0 }).it(
     "run by root, leaves all files to the directory's owner",
@@ -117,7 +120,7 @@ requires('minio').describe('long: the originals and machines of a restore from t
   )
 
   requires(needsFaketime).it(
-    'rule 8: expires nothing that became due after an old point, until it is told to',
+    'archive rule 8: expires nothing that became due after an old point, until it is told to',
     async () => {
       const [old, target] = [machine('past'), machine('present')]
       await old.start(

@@ -99,7 +99,7 @@ for (const [program, start] of Object.entries({ minio: startMinio, garage: start
 
     if (program !== 'minio') return
 
-    it('rule 7: a locked point survives overwrites and deletes with the root key', async () => {
+    it('archive rule 7: a locked point survives overwrites and deletes with the root key', async () => {
       const [Bucket, { client }] = ['locked', peer]
       await client.send(new CreateBucketCommand({ Bucket, ObjectLockEnabledForBucket: true }))
       await probe({ bucket: Bucket, lockMs: hourMs })
@@ -124,7 +124,7 @@ for (const [program, start] of Object.entries({ minio: startMinio, garage: start
       }
     }).timeout(60_000)
 
-    it('rule 7: a point stays readable beside objects that have the names of its folders', async () => {
+    it('archive rule 7: a point stays readable beside objects that have the names of its folders', async () => {
       const Bucket = 'shadowed'
       await peer.client.send(new CreateBucketCommand({ Bucket, ObjectLockEnabledForBucket: true }))
       await addPoint(open(Bucket), 1, chunks)

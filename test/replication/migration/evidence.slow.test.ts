@@ -1,4 +1,4 @@
-/** Migrations from sources whose listing of versions is incomplete or wrong (rule 9 of docs/design/migration.md). */
+/** Migrations from sources whose listing of versions is incomplete or wrong (migration rule 9). */
 
 import { expect } from 'chai'
 import { gapDefects } from '../../../src/sim/migration/listings.ts'

@@ -1,4 +1,4 @@
-/** Which paths a running machine accepts as disks (disk changes, rule 3). */
+/** Which paths a running machine accepts as disks (disk change rule 3). */
 
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

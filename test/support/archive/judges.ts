@@ -129,7 +129,7 @@ function defineGrowth(story: Story): void {
     survivor.erase()
   })
 
-  it('rule 4: raises the replicas when machines join, and codes the data again', async () => {
+  it('archive rule 4: raises the replicas when machines join, and codes the data again', async () => {
     const first = machine('a')
     writeFileSync(machine.path('token'), await first.ok('token create'))
     for (const one of story.machines.slice(1))
@@ -161,7 +161,7 @@ function defineTests({ start, isCoded = false }: Scenario): void {
     original = await story.describe(first)
   })
 
-  it('rule 2: archives under load, and puts no name or plain byte into the store', async () => {
+  it('archive rule 2: archives under load, and puts no name or plain byte into the store', async () => {
     const first = machine('a')
     const load = s3Load(first, 'load')
     await site.add(first, '--exclude cache')
@@ -182,7 +182,7 @@ function defineTests({ start, isCoded = false }: Scenario): void {
     }
   })
 
-  it('rule 8: restores versions, locks, users, settings, encrypted objects and uploads', async () => {
+  it('archive rule 8: restores versions, locks, users, settings, encrypted objects and uploads', async () => {
     const first = machine('a')
     const { stdout } = await succeeds(site.restore(first, ...story.flagsOf(first)).ended)
     expect(stdout).to.match(/left out.*cache/)
@@ -209,7 +209,7 @@ function defineTests({ start, isCoded = false }: Scenario): void {
 
   if (isCoded) defineGrowth(story)
 
-  it("rule 8: has changed none of the original's files", async () => {
+  it("archive rule 8: has changed none of the original's files", async () => {
     const now = await site.files()
     expect([...now.keys()]).to.eql([...files.keys()])
     for (const [name, bytes] of files) expect(bytes.equals(now.get(name)!), name).to.equal(true)

@@ -1,4 +1,4 @@
-/** What the leader does with drained, replaced and dead disks (disk changes, rules 1, 2 and 5). */
+/** What the leader does with drained, replaced and dead disks (disk change rules 1, 2 and 5). */
 
 import { expect } from 'chai'
 import type { MachineRecord } from '../../../../src/core/meta/machines/schema.ts'

@@ -56,7 +56,7 @@ async function expectExact(cluster: StripeCluster, { key, bytes, options }: Stor
 
 describe('fsck of stripes', () => {
   it(
-    'counts m missing members as under-replicated, and a third loss as the ranges of the missing data (rule 10)',
+    'counts m missing members as under-replicated, and a third loss as the ranges of the missing data (erasure rule 10)',
     onStripes({}, async (cluster) => {
       const stripe = await oneStripe(cluster)
       const whole = { code: 0, verdict: 'whole', stripes: 1, chunks: 6, parityChunks: 2, bytes: 4 * chunkBytes }

@@ -8,7 +8,7 @@ import { crash, holdfast, idAt, nodeAt, oneStripe } from './stripes-kit.ts'
 
 describe('inspection of stripes', () => {
   it(
-    'shows a healthy member with its stripe, and not as a last copy (rule 10)',
+    'shows a healthy member with its stripe, and not as a last copy (erasure rule 10)',
     onStripes({}, async (cluster) => {
       const stripe = await oneStripe(cluster)
       const id = formatChunkId(idAt(stripe, 5))
@@ -30,7 +30,7 @@ describe('inspection of stripes', () => {
   )
 
   it(
-    'explains missing members until the stripe cannot be decoded (rule 10)',
+    'explains missing members until the stripe cannot be decoded (erasure rule 10)',
     onStripes({}, async (cluster) => {
       const stripe = await oneStripe(cluster)
       const why = (position: number) => cluster.store.chunks.why(formatChunkId(idAt(stripe, position)))

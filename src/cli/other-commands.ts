@@ -41,6 +41,7 @@ import { addTasksCommand } from './tasks/tasks-command.ts'
 import { addVolumeCommands } from './volumes/volume-commands.ts'
 import { addClockCommands } from './admin/clock.ts'
 import { addDefaultsCommands } from './settings/defaults.ts'
+import { addAddressCommands } from './endpoint/address-commands.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
   addBucketCommands(program, surroundings)
@@ -77,6 +78,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addArchiveCommands(program, surroundings)
   addMigrateCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
+  addAddressCommands(program, surroundings)
   addAlertCommands(program, surroundings)
   addBenchCommands(program, surroundings)
   addProfileCommands(program, surroundings)

@@ -45,6 +45,12 @@ export function refusal(error: StoreError, status = httpStatusOf(error), headers
   return json(body, status, headers)
 }
 
+/** For a person who has opened the console. It is plain text, because it repeats a part of the request. */
+export function refusalPage(error: StoreError): WebPage {
+  const headers = { ...safeHeaders, 'content-type': 'text/plain; charset=utf-8' }
+  return { status: httpStatusOf(error), headers, body: `Holdfast: ${error.message}.\n` }
+}
+
 /** The headers of a file that the browser must save and never render, whatever its name and content. */
 export function attachmentHeaders(name: string): WebPage['headers'] {
   // Control and direction characters could disguise the extension.

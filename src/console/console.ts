@@ -11,10 +11,10 @@ import { asStoreError, StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import type { WebAnswer, WebRequest } from '../ports/web.ts'
 import type { Store } from '../sdk/api/types.ts'
-import { refusal } from './answers.ts'
+import { refusal, refusalPage } from './answers.ts'
 import { Caller } from './caller.ts'
 import { DrillManager } from './drills.ts'
-import { checkCaller } from './guard.ts'
+import { type AllowedNames, checkCaller, hostRefusal } from './guard.ts'
 import { Login, type LoginOptions, type Transport } from './login.ts'
 import type { Remotes } from './operations/commands.ts'
 import { Input } from './routes/input.ts'
@@ -38,8 +38,9 @@ export interface ConsoleOptions {
   readonly cluster: OpenCluster | LoginOptions
   /** By path, `/` for the page itself. */
   readonly files: ReadonlyMap<string, PageFile>
-  /** Host names that browsers may use, in addition to IP addresses and localhost. */
-  readonly names: ReadonlySet<string>
+  readonly names: AllowedNames
+  /** The origin at which browsers reach the console, if one is set. Asked at each use. */
+  readonly publicUrl?: (() => string | undefined) | undefined
   readonly transport: Transport
   /** If undefined, the page offers no drills on temporary clusters. */
   readonly drills?: DrillRunner | undefined
@@ -115,7 +116,11 @@ export class Console {
 
   async #route(request: WebRequest): Promise<WebAnswer> {
     const shared = this.#shared
-    checkCaller(request, this.#options.names, this.#options.transport !== 'http')
+    const { names, transport, publicUrl } = this.#options
+    const isPage = request.headers['accept']?.includes('text/html') === true
+    const ofHost = isPage ? hostRefusal(request.headers['host'] ?? '', names) : undefined
+    if (ofHost !== undefined) return refusalPage(ofHost)
+    checkCaller(request, names, transport !== 'http', publicUrl?.())
     const route = findRoute(request.method, request.path)
     if (shared.readOnly && route.public !== true) {
       throw new StoreError('PERMISSION_DENIED', 'this console is read-only: it has no login, and serves other machines')

@@ -78,9 +78,9 @@ export class Login {
     throw new StoreError('NOT_FOUND', 'this console has no single sign-on: log in with an access key')
   }
 
-  /** `checkCaller` has checked the host, and the provider accepts only the redirect URIs that it knows. */
+  /** `checkCaller` has checked both headers, and the provider accepts only the redirect URIs that it knows. */
   #originOf({ headers }: WebRequest): string {
-    return `${this.#transport === 'http' ? 'http' : 'https'}://${headers['host'] ?? ''}`
+    return headers['origin'] ?? `${this.#transport === 'http' ? 'http' : 'https'}://${headers['host'] ?? ''}`
   }
 
   async #admit(request: WebRequest, limit: LoginLimit, obtainKey: () => Promise<SessionKey>): Promise<WebPage> {

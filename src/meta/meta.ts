@@ -185,6 +185,7 @@ class Node implements MetaNode {
         security: this.#security,
         handover: this.#handover,
         rotation: this.#rotation,
+        endpointReports: this.#enrollment.endpointReports,
         machineRequests: this.#enrollment.requests,
         meter: this.#meter,
       }),

@@ -12,6 +12,7 @@ import { machineCodes } from './disks/machine-codes.ts'
 import { spaceCodes } from './disks/space-codes.ts'
 import { drillCodes } from './drills/drill-codes.ts'
 import { taskCodes } from './tasks/task-codes.ts'
+import { endpointCodes } from './endpoint/codes.ts'
 
 export interface HealthAdvice {
   readonly meaning: string
@@ -397,6 +398,7 @@ export const healthCodes = {
     page: 'install.md#upgrades',
   },
   ...securityCodes,
+  ...endpointCodes,
   ...alertCodes,
   ...archiveCodes,
   CLOCK_UNCONFIRMED: {

@@ -47,6 +47,7 @@ import { evidenceKinds } from '../model/history/evidence.ts'
 import { logFaultOf } from '../model/members/log-faults.ts'
 import { workOf } from '../wire/task-reports.ts'
 import { scrubProgress } from '../model/disks/scrub.ts'
+import { endpointOf } from './endpoint/admin.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 
@@ -309,6 +310,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     pairedBuckets: reply.pairedBuckets.map(pairedBucketOf),
     erasure: reply.erasure ? pick(reply.erasure, 'buckets', 'codedBytes', 'savedBytes', 'returningBytes') : null,
     backup: backupClaimOf(reply.backup),
+    ...(reply.endpoint && { endpoint: endpointOf(reply.endpoint) }),
     lastBackup: reply.lastBackup ? lastBackupOf(reply.lastBackup) : null,
     space: reply.space ? spaceOf(reply.space) : null,
     incidents: reply.incidents.map(incidentOf),

@@ -45,8 +45,8 @@ interface LoadOptions {
   readonly onProgress?: ((records: number) => void) | undefined
 }
 
-/** Jobs and their notes, alert targets, and roles, whose issuers the leader asks for keys. */
-const reachesOutside = /^(J|z|1[ls]|5[rt])/
+/** Jobs and their notes, the address, alert targets, and roles, whose issuers the leader asks for keys. */
+const reachesOutside = /^(J|z|1[els]|5[rt])/
 
 /** Durably fills the empty store `kv`. Every chunk awaits refill. The leader builds the summaries. */
 export async function loadImage(

@@ -13,6 +13,7 @@ const prefixes = {
     content: 'm T N p c',
     access: 'X U K P V 4 5 1a 1r 1u 6s &r',
     jobs: 'J. Jd Jp Js z',
+    endpoint: '1e',
     alerts: '1l 1s',
     usage: '7b 7u 7n 7l 9',
   },

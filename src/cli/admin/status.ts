@@ -29,6 +29,7 @@ import { showEta, showLastCopies } from './repair.ts'
 import { showScrubLine } from './scrub.ts'
 import { showSpaceLines } from './space.ts'
 import { showShare } from '../tasks/work.ts'
+import { endpointRows } from '../endpoint/rows.ts'
 
 const watchMs = 1000
 const rowsDefault = 24
@@ -145,6 +146,7 @@ export function showStatus(status: ClusterStatus): string {
       [],
       [
         ['cluster', `${status.clusterId}, version ${status.clusterVersion}`],
+        ...(status.endpoint ? endpointRows(status.endpoint) : []),
         ['stored', `${plural(status.objects, 'object')}, ${showBytes(status.bytes)}`],
         ...showSpaceLines(status),
         ...(status.erasure === null ? [] : [['erasure', showSaving(status.erasure)]]),

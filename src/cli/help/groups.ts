@@ -14,6 +14,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'disk',
     'node',
     'gateway',
+    'address',
     'repair',
     'scrub',
     'balance',

@@ -95,6 +95,12 @@ export const savedServerOptions: readonly ConfigOption[] = [
     ...list('s3-name', 'HOST', 'further names at which clients reach S3 and the console, for their certificate'),
     form: 'words',
   },
+  text(
+    'public-url',
+    'URL',
+    'URL at which clients reach S3, if a proxy or a port mapping is in front; "none" clears it',
+  ),
+  text('console-url', 'URL', 'the same for the console; default: the host of --public-url, at the port of the console'),
   file('tls-cert', "certificate for S3 and the console, in place of one from the cluster's CA"),
   file('tls-key', 'private key of --tls-cert'),
   ...oidcOptions,

@@ -40,6 +40,8 @@ function table(...own: ConfigOption[]): readonly ConfigOption[] {
   return [...own, ...sharedOptions].map((option) => ({ ...option, verbatim: true }))
 }
 
+const serverDir = text('server-dir', 'DIR', 'data directory of the "holdfast server" whose public URL to follow')
+
 export const s3Options = table(
   text('listen', 'HOST:PORT', 'listen address; port 0 is any free port', '127.0.0.1:7480'),
   text('id', 'NAME', 'name of this gateway in the status (default: HOSTNAME-PORT)'),
@@ -54,6 +56,7 @@ export const s3Options = table(
     'CIDR,...',
     'believe the X-Forwarded-For, -Host, -Proto and -Tls-Version headers of these peers',
   ),
+  serverDir,
   text('region', 'NAME', 'region to report; requests may be signed for any', 'us-east-1'),
   text('zone', 'NAME', 'read from replicas in this zone first'),
   localDisk,
@@ -125,6 +128,7 @@ export const consoleOptions = table(
     'URL',
     'S3 gateway for share links; the host 0.0.0.0 stands for that of the console (default: HOLDFAST_S3_ENDPOINT, then cluster.json under --dir)',
   ),
+  serverDir,
   ...oidcOptions,
   adminPort('off'),
   text('timeout', 'TIME', 'stop after this time'),

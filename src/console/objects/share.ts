@@ -18,9 +18,11 @@ function hostOf(endpoint: string): string {
 async function endpointOf({ request, caller, shared }: Context, limits: CallLimits): Promise<string | undefined> {
   // `checkCaller` has checked the header.
   const own = (request.headers['host'] ?? '').replace(/:\d+$/, '')
-  const given = shared.gateway()?.endpoint
+  const given = shared.gateway(request.headers['host'])?.endpoint
   // A wildcard address stands for the host at which the browser has reached the console.
   if (given !== undefined) return given.replace(/(?<=^https?:\/\/)(0\.0\.0\.0|\[::\])(?=[:/]|$)/, () => own)
+  const publicUrl = await caller.store.admin.endpoint.url(limits)
+  if (publicUrl !== '') return publicUrl
   const known = (await caller.store.admin.gateways.endpoints(limits)).filter((one) => /^https?:\/\//.test(one))
   // The browser surely reaches the console's host. A loopback address works only on the gateway's machine.
   const isRemote = (endpoint: string): boolean => !/^(localhost|127\.[\d.]+|\[::1\])$/.test(hostOf(endpoint))

@@ -38,7 +38,8 @@ export interface Shared {
   readonly drills: DrillManager | undefined
   /** Undefined without a login. */
   readonly liveDrills: LiveDrillRunner | undefined
-  readonly gateway: () => Gateway | undefined
+  /** Takes the request's `Host` header. */
+  readonly gateway: (browserHost?: string) => Gateway | undefined
   /** True if the routes that are not `public` are refused. */
   readonly readOnly: boolean
   /** The number of event streams, and the user of each upload and download in progress. */

@@ -91,6 +91,8 @@ export interface S3Call extends Authorizer {
   readonly signedHeaders?: string | undefined
   /** The scheme and host that the client used. */
   readonly origin: string
+  /** The cluster's public URL, which takes path-style requests. Empty or undefined without one. */
+  readonly publicUrl?: (() => string | undefined) | undefined
   /** The host names the bucket, and the path only the key. */
   readonly isVirtualHost?: boolean
   /** The client used HTTPS, to the gateway or to a trusted proxy. */
@@ -152,3 +154,9 @@ export interface Operation {
 export type CorsHook = (
   call: Pick<S3Call, 'method' | 'bucketName' | 'headers' | 'bucket'>,
 ) => Promise<Readonly<Record<string, string | undefined>> | undefined>
+
+/** The URL of the call's bucket, for a `Location` field. */
+export function bucketUrl({ publicUrl, origin, isVirtualHost, bucketName }: S3Call): string {
+  const url = publicUrl?.()
+  return isVirtualHost && !url ? origin : `${url || origin}/${bucketName}`
+}

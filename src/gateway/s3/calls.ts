@@ -28,6 +28,7 @@ export interface CallParts extends DigestParts {
   readonly access: GatewayAccess
   readonly limits: RequestLimits
   readonly region: string
+  readonly publicUrl?: S3Call['publicUrl']
 }
 
 /** What is known of a request so far. The access log reads it at the end. */
@@ -183,6 +184,7 @@ export class Calls {
       headers,
       signedHeaders: claim?.signedHeaders,
       origin: `${isTls ? 'https' : 'http'}://${head.headers['host'] ?? ''}`,
+      publicUrl: this.#parts.publicUrl,
       isVirtualHost: head.isVirtualHost,
       isTls,
       sourceIp,

@@ -13,6 +13,9 @@ import { serveConsole } from './console.ts'
 import { oidcSettings } from './console-oidc.ts'
 import { consolePorts } from './console-ports.ts'
 import { findGateway } from './share-command.ts'
+import { followPublic } from '../server/endpoint/follow.ts'
+import { linkEndpoint } from '../server/endpoint/console-links.ts'
+import { s3EndpointVariable } from '../../config/environment.ts'
 
 export interface ConsoleFlags extends ServiceFlags {
   readonly port?: string
@@ -22,6 +25,7 @@ export interface ConsoleFlags extends ServiceFlags {
   readonly gatewayCert?: string
   readonly gatewayCertKey?: string
   readonly s3Endpoint?: string
+  readonly serverDir?: string
 }
 
 export interface ConsoleAddresses {
@@ -50,6 +54,11 @@ export async function runConsole(
     throw new StoreError('USAGE', 'give --gateway-cert, --gateway-cert-key and --ca together')
   }
   const settings = { ...found, connection: { meta, ca, certificate } }
+  const published = followPublic(flags.serverDir)
+  const endpointFor = (browserHost: string): string | undefined =>
+    flags.serverDir === undefined || flags.s3Endpoint === undefined || environment[s3EndpointVariable]
+      ? flags.s3Endpoint
+      : linkEndpoint({ endpoint: flags.s3Endpoint, consolePort: ports[0] }, published(), browserHost)
   await runService('console', settings, stopped, async (running) => {
     const { env, certificate, admin, cleanups, signal } = running
     const { waitMs } = settings
@@ -65,7 +74,8 @@ export async function runConsole(
       names: (flags.name ?? []).filter((name) => name !== ''),
       certificate: certificate?.current,
       hasTlsProxy: flags.tlsProxy,
-      gateway: () => findGateway(meta, { dir, endpoint: flags.s3Endpoint }, environment),
+      gateway: (browserHost = '') => findGateway(meta, { dir, endpoint: endpointFor(browserHost) }, environment),
+      publicUrl: () => published()?.consoleUrl,
     })
     cleanups.add(() => page.close())
     running.readyWhen(() => true)

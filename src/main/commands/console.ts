@@ -63,6 +63,7 @@ export interface ConsoleAddress {
   /** Browsers come through a reverse proxy that terminates TLS. */
   readonly hasTlsProxy?: boolean | undefined
   readonly gateway?: ConsoleOptions['gateway']
+  readonly publicUrl?: ConsoleOptions['publicUrl']
 }
 
 /** A cluster that uses TLS. It has no access key, because each session brings its own. */
@@ -133,9 +134,13 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
   const app = new Console({
     cluster: isOpen ? { store: cluster, readOnly: !isLocal, remotes } : await loginTo(cluster),
     files: readPage(),
-    names: new Set(names.map((name) => name.toLowerCase())),
+    names:
+      !isOpen && certificate !== undefined && names.length === 0
+        ? 'any'
+        : new Set(names.map((name) => name.toLowerCase())),
     transport,
     gateway: address.gateway,
+    publicUrl: address.publicUrl,
     // Loopback only: a temporary cluster loads this machine.
     drills: isLoopback ? temporaryClusterRunner : undefined,
     liveDrills: isOpen ? undefined : liveDrillsOn(cluster),

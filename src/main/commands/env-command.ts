@@ -12,13 +12,14 @@ import { clientDirectory } from '../discovery/machine-server.ts'
 interface EnvFlags {
   readonly dir?: string
   readonly json?: boolean
+  readonly local?: boolean
 }
 
 /** The gateway accepts every region, but most clients refuse to sign without one. */
 const region = 'us-east-1'
 
-async function clientVariables(dir: string): Promise<Record<string, string>> {
-  const { s3, security } = readClusterFile(dir) ?? {}
+async function clientVariables(dir: string, isLocal = false): Promise<Record<string, string>> {
+  const { s3, security, public: published } = readClusterFile(dir) ?? {}
   if (!s3?.accessKeyId) {
     throw new StoreError(
       'NOT_FOUND',
@@ -28,10 +29,11 @@ async function clientVariables(dir: string): Promise<Record<string, string>> {
   const { openSavedState } = await import('../server/state-files.ts')
   // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
   const hasOwnCertificate = (await openSavedState(dir)).current.options['tls-cert'] !== undefined
-  const needsCa = s3.endpoint.startsWith('https:') && !hasOwnCertificate
+  const endpoint = (!isLocal && published?.url) || s3.endpoint
+  const needsCa = [endpoint, s3.endpoint].every((url) => url.startsWith('https:')) && !hasOwnCertificate
   const ca = needsCa && security !== undefined ? directorySecurity(dir, security).ca : undefined
   return {
-    AWS_ENDPOINT_URL: s3.endpoint,
+    AWS_ENDPOINT_URL: endpoint,
     AWS_ACCESS_KEY_ID: s3.accessKeyId,
     AWS_SECRET_ACCESS_KEY: s3.secretAccessKey,
     AWS_REGION: region,
@@ -54,10 +56,11 @@ export function addEnvCommand(program: Command, { stdout }: Surroundings): void 
       '--dir <dir>',
       `directory of "holdfast up" or "holdfast server" (default: ${clusterDirDefault}, then the local server)`,
     )
+    .option('--local', "name this machine's gateway in place of the public URL")
     .option('--json', 'print one JSON document on stdout')
     .addHelpText('after', examples('holdfast env', 'holdfast env --dir /var/lib/holdfast --json'))
     .action(async (flags: EnvFlags) => {
-      const variables = await clientVariables(clientDirectory(flags, process.env) ?? clusterDirDefault)
+      const variables = await clientVariables(clientDirectory(flags, process.env) ?? clusterDirDefault, flags.local)
       stdout.write(`${flags.json === true ? JSON.stringify(variables) : shellLines(variables)}\n`)
     })
 }

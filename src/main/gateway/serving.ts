@@ -31,6 +31,7 @@ import { identityOf } from './identity.ts'
 import { listenObjects, type ObjectsPort } from './objects-port.ts'
 import { withProbes } from './probes.ts'
 import type { ServingSettings } from './settings.ts'
+import { followPublic } from '../server/endpoint/follow.ts'
 
 /** Memory for the chunks of uploads that are still arriving. About 17 uploads at once get chunks of full size. */
 const gatherBytes = 96 * 1024 * 1024
@@ -82,6 +83,7 @@ async function listen(
   cleanups: Cleanups,
 ): Promise<Omit<Serving, 'stop'>> {
   const { connection, region, zone, write } = settings
+  const published = followPublic(settings.serverDir)
   const { env, certificate, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
   const members = new MemberAddresses(connection.meta)
   const store: Store = createClient(
@@ -106,7 +108,8 @@ async function listen(
   const access = new GatewayAccess(store, env.clock)
   const closing = new AbortController()
   const operations = [...s3Operations, ...minioOperations(env.clock, closing.signal)]
-  const parts = { store, access, site, region, operations, cors: s3Cors, accessLog: accessLog?.log }
+  const publicUrl = (): string | undefined => published()?.url
+  const parts = { store, access, site, region, publicUrl, operations, cors: s3Cors, accessLog: accessLog?.log }
   const hashing = new HashThreads(env.clock)
   cleanups.add(() => hashing.close())
   const createDigest = await createDigests()

@@ -19,6 +19,7 @@ export interface GatewayFlags extends ServiceFlags {
   readonly allowPlainText?: boolean
   readonly domain?: readonly string[]
   readonly trustedProxy?: readonly string[]
+  readonly serverDir?: string | undefined
   readonly region: string
   readonly zone?: string
   readonly write: string
@@ -41,6 +42,7 @@ export interface ServingSettings extends Pick<ServiceSettings, 'connection' | 't
   readonly grpcListen?: string | undefined
   readonly domains: readonly string[]
   readonly trustedProxies: readonly string[]
+  readonly serverDir?: string | undefined
   readonly region: string
   readonly zone?: string | undefined
   readonly write?: WriteConcern | undefined
@@ -119,6 +121,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     domains: listOf('domain', flags.domain, isDomain, 'give a host name without a port, such as s3.example.com'),
     trustedProxies: listOf('trusted-proxy', flags.trustedProxy, isRange, 'give an IP address or a CIDR range'),
     region,
+    serverDir: flags.serverDir,
     zone: flags.zone,
     write,
     hasAccessLog,

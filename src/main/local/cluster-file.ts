@@ -9,6 +9,7 @@ import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isMissingFile, readSmallFile, UnsuitableFile } from '../../config/small-file.ts'
 import { StoreError } from '../../model/errors.ts'
+import type { PublicUrls } from '../../model/endpoint/setting.ts'
 
 interface ClusterNode {
   readonly id: string
@@ -45,10 +46,21 @@ export interface ClusterFile {
   readonly console?: string | undefined
   /** Present if the last start had a gateway. */
   readonly s3?: ClusterS3 | undefined
+  /** Present on a server that has a gateway. `console` and `s3` name the machine itself. */
+  readonly public?: ClusterPublic | undefined
   /** Present while the replicator runs, which it does while there is a replication rule or a webhook. */
   readonly replicator?: { readonly pid: number } | undefined
   /** Present if the cluster is secure. */
   readonly security?: ClusterSecurity | undefined
+}
+
+/** Where clients reach the cluster. */
+export interface ClusterPublic extends PublicUrls {
+  /** For share links: `url`, or else the best guess. */
+  readonly linkUrl: string
+  /** `url` was given whole, so a proxy with another certificate may answer there. */
+  readonly mayBeProxy: boolean
+  readonly trustedProxies: readonly string[]
 }
 
 /** The S3 gateway, and a key that may use all buckets. */
@@ -98,6 +110,14 @@ function isS3(value: unknown): value is ClusterS3 {
   return [endpoint, accessKeyId, secretAccessKey].every((text) => typeof text === 'string') && typeof pid === 'number'
 }
 
+function isPublic(value: unknown): value is ClusterPublic {
+  const { url, consoleUrl, linkUrl, trustedProxies } = { ...(value as Record<string, unknown> | undefined) }
+  return (
+    Array.isArray(trustedProxies) &&
+    [url, consoleUrl, linkUrl, ...trustedProxies].every((text) => typeof text === 'string')
+  )
+}
+
 /** The file's content; undefined when there is none. Throws IO or USAGE when it cannot be used. */
 export function readClusterFile(dir: string): ClusterFile | undefined {
   const path = clusterFilePath(dir)
@@ -129,6 +149,7 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
       ...(typeof machine === 'string' && { machine }),
       ...(single === true && { single: true as const }),
       ...(isS3(s3) && { s3 }),
+      ...(isPublic(fields['public']) && { public: fields['public'] }),
       ...(security && { security }),
     }
     return { clusterId, ...(typeof pid === 'number' ? { pid } : {}), meta, storage, ...optional }

@@ -12,8 +12,9 @@ import { defaultPorts, hostOf, isLoopbackHost, withoutBrackets } from '../../mod
 import { StoreError } from '../../model/errors.ts'
 import { type AddressFacts, type AddressSource, successorsOf } from '../../server/enrollment/own-address.ts'
 import type { ServerSettings } from './settings.ts'
+import { endpointHosts, webPortOffsets } from '../../model/endpoint/setting.ts'
+import { enrollmentLimits } from '../../model/enrollment/machines.ts'
 
-const portOffsets = { s3: 80, console: 90 } as const
 const loopback = '127.0.0.1'
 /** Bridges of container and VM managers. Other machines do not reach their addresses. */
 const localBridge = /^(docker\d|br-[0-9a-f]{12}|virbr\d|lxcbr\d|lxdbr\d|podman\d|cni\d)/
@@ -148,14 +149,17 @@ export function addressesOf(settings: ServerSettings, { host, port }: Place, own
   const webListen = settings.listen ?? (isLoopbackHost(host) && !isClosed ? host : everywhere)
   const webHost = settings.advertise ?? (isClosed && !isWildcard(webListen) ? webListen : host)
   const further = isWildcard(webListen) ? [hostName(), ...own.slice(0, 8)] : [webListen]
+  const given = [...settings.s3Names, ...endpointHosts(settings.urls), webHost]
+  // The names that were only found give way to those that were asked for.
+  const fits = (name: string, at: number): boolean => at < enrollmentLimits.s3NamesMax || given.includes(name)
   return {
     host,
     port,
     nodeListen: isClosed ? host : webListen,
     webListen,
     webHost,
-    webNames: [...new Set([...settings.s3Names, webHost, ...further])].filter((name) => name !== host),
-    s3Port: settings.s3Port ?? port + portOffsets.s3,
-    consolePort: port + portOffsets.console,
+    webNames: [...new Set([...given, ...further])].filter((name) => name !== host).filter(fits),
+    s3Port: settings.s3Port ?? port + webPortOffsets.s3,
+    consolePort: port + webPortOffsets.console,
   }
 }

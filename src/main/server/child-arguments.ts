@@ -1,6 +1,5 @@
 /** The command lines of the nodes and services of a machine. */
 
-import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { environmentName, s3EndpointVariable } from '../../config/environment.ts'
 import type { NodeRole } from '../../model/access/security.ts'
@@ -135,6 +134,7 @@ export function gatewayArguments(
     // The supervisor kills a child after ten seconds, and Docker the whole container.
     drain: '5s',
     config: settings.s3Config,
+    'server-dir': settings.dir,
   })
   return settings.s3Tls ? flags : [...flags, '--allow-plain-text']
 }
@@ -143,7 +143,6 @@ export function consoleArguments(layout: Layout, assignment: Assignment, id: str
   const { settings, addresses } = layout
   // A container does not know the name at which it is reached. With the wildcard, links get the browser's.
   const linkHost = isLoopbackHost(addresses.webHost) ? addresses.webListen : addresses.webHost
-  const names = [addresses.host, assignment.name, ...addresses.webNames]
   const { ca, cert, key } = certificateOf(settings, 'gateway', id)
   return words('console', {
     meta: memberAddresses(assignment).join(','),
@@ -153,7 +152,7 @@ export function consoleArguments(layout: Layout, assignment: Assignment, id: str
     ...httpsFlags(layout, id),
     listen: addresses.webListen,
     port: addresses.consolePort,
-    name: [...new Set(names)].filter((name) => isIP(name) === 0 && !name.includes('*')).join(',') || undefined,
+    'server-dir': settings.dir,
     's3-endpoint': process.env[s3EndpointVariable] || s3Endpoint(layout, linkHost),
     ...settings.oidc?.flags,
   })

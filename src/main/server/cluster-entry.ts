@@ -7,6 +7,7 @@ import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import type { Child } from '../supervisor/supervisor.ts'
 import { consoleUrl, type Layout, s3Endpoint, storagePort } from './child-arguments.ts'
+import { publicEntry } from './endpoint/published.ts'
 
 export interface MachineState {
   /** The disks of each storage node. */
@@ -39,6 +40,7 @@ export function clusterFileOf(layout: Layout, assignment: Assignment, state: Mac
     ...(serves && {
       s3: { endpoint: s3Endpoint(layout), accessKeyId, secretAccessKey, pid: pidOf('gateway', 'gateway') },
     }),
+    ...(gatewayId !== undefined && { public: publicEntry(layout, assignment) }),
     ...(replicator !== 0 && { replicator: { pid: replicator } }),
     security: securityEntry(dir),
   }

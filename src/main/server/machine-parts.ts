@@ -43,6 +43,7 @@ import { withOwnClient } from './own-client.ts'
 import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 import { updateMinioKey } from './setup/minio-key.ts'
+import { MachineEndpoint } from './endpoint/machine-endpoint.ts'
 
 export interface MachineContext {
   readonly env: Pick<Env, 'clock' | 'log' | 'tasks'>
@@ -265,6 +266,8 @@ export function composeMachine(start: MachineStart): Machine {
     () => enrollment.assignment,
     (id) => storagePort(runningAssignment(start), id),
   )
+  const endpoint = new MachineEndpoint(layout, () => enrollment.assignment)
+  for (const warning of endpoint.report()?.warnings ?? []) say(warning)
   let store: Store | undefined
   const disks = disksOf(start, (id, whileStopped) => machine.restartStorage(id, whileStopped))
   const machine: Machine = new Machine(
@@ -279,7 +282,9 @@ export function composeMachine(start: MachineStart): Machine {
       ...(start.hasServices && { services: servicesOf(start, (opened) => void (store = opened)) }),
       reports: reportsOf(start, disks, () => store),
       onAlerts: (json) => start.alerter.configure(json),
+      endpointReport: () => endpoint.report(),
       actions: {
+        ...endpoint.actions,
         changeDisks: (change) => disks.change(change),
         testAlert: (input) => start.alerter.test(input),
         ...new MachineFaults(env.clock, targets, say).actions,

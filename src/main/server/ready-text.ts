@@ -45,6 +45,10 @@ function processLines({ addresses }: Layout, { cluster, counts: { gateway, stora
   ]
 }
 
+function withOwn(publicUrl: string | undefined, own: string | undefined): string | undefined {
+  return publicUrl ? `${publicUrl} (this machine: ${own})` : own
+}
+
 export function readyText(layout: Layout, facts: ReadyFacts): string {
   const { cluster, replicas = copiesDefault } = facts
   const { dir, disks } = layout.settings
@@ -53,8 +57,8 @@ export function readyText(layout: Layout, facts: ReadyFacts): string {
   if (s3 === undefined) return [head, ...processLines(layout, facts)].join('\n')
   const hasKeys = s3.accessKeyId !== ''
   const rows = [
-    ['S3', s3.endpoint],
-    ['console', cluster.console],
+    ['S3', withOwn(cluster.public?.url, s3.endpoint)],
+    ['console', withOwn(cluster.public?.consoleUrl, cluster.console)],
     ['CA', security?.ca],
     ['S3 key', hasKeys ? `under "s3" in ${clusterFilePath(dir)}` : undefined],
     ['admin key', hasKeys ? security?.adminKey : undefined],

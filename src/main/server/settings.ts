@@ -7,12 +7,14 @@ import { choiceOf, type ConfigValues, invalidValue, listOf, numberOf, switchOf, 
 import type { WebCertificate } from '../../drivers/http/http-web.ts'
 import { defaultPorts, isAddress, withDefaultPort, withoutBrackets } from '../../model/address.ts'
 import { enrollmentLimits } from '../../model/enrollment/machines.ts'
-import { StoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import { gatewayWorkersMax } from '../../model/gateways/gateways.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import { type OidcSettings, oidcSettings } from '../commands/console-oidc.ts'
 import type { ServerState } from '../../server/start/state-file.ts'
+import { checkedUrl } from '../../core/endpoint/checks.ts'
+import type { PublicUrls } from '../../model/endpoint/setting.ts'
 
 export interface ServerSettings {
   /** Absolute, like all paths here. */
@@ -39,6 +41,7 @@ export interface ServerSettings {
   readonly oidc?: OidcSettings | undefined
   readonly s3Tls: boolean
   readonly s3Names: readonly string[]
+  readonly urls: PublicUrls
   readonly metricsTokenFile: string | undefined
   readonly s3Config: string | undefined
   /** Paths. */
@@ -79,6 +82,20 @@ function nameOf(values: ConfigValues, name: string): string {
   const text = textOf(values, name).toLowerCase()
   if (isNodeId(text)) return text
   throw invalidValue(values, name, `${quote(text)} is not a ${name} name: use at most 63 of a-z, 0-9, ".", "_" and "-"`)
+}
+
+function urlsOf(values: ConfigValues): PublicUrls {
+  const urlOf = (name: string, service: Parameters<typeof checkedUrl>[1]): string => {
+    const text = optional(values, name, textOf) ?? 'none'
+    try {
+      return text === 'none' ? '' : checkedUrl(text, service)
+    } catch (error) {
+      throw invalidValue(values, name, asStoreError(error, 'check it').message)
+    }
+  }
+  const [url, consoleUrl] = [urlOf('public-url', 'S3'), urlOf('console-url', 'the console')]
+  if (url === '' || url !== consoleUrl) return { url, consoleUrl }
+  throw invalidValue(values, 'console-url', 'the console needs another name or port than S3')
 }
 
 function joinOf(values: ConfigValues, name: string): string {
@@ -204,6 +221,7 @@ export function serverSettings(given: ConfigValues, before: ServerState['options
     oidc: oidcSettings((name) => values.byName[name], true),
     s3Tls: switchOf(values, 's3-tls'),
     s3Names: optional(values, 's3-name', listOf) ?? [],
+    urls: urlsOf(values),
     metricsTokenFile: optional(values, 'metrics-token-file', textOf),
     s3Config: optional(values, 's3-config', textOf),
     certificate: cert === undefined || key === undefined ? undefined : { cert, key },

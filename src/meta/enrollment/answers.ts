@@ -13,6 +13,7 @@ import { isPlainKey } from '../identity/identify.ts'
 import { revealSecret } from '../state/secrets.ts'
 import { type EnrollmentDeps, ownClockMs, requireSecured } from './deps.ts'
 import { unsealAuthority } from './sealed-key.ts'
+import { assignedEndpoint } from '../endpoint/stored.ts'
 
 export interface MachineState {
   readonly machine: MachineRecord
@@ -83,6 +84,7 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
     memberState: member?.state ?? '',
     members: membersOf(deps),
     clusterIncarnation: deps.replicator.clusterIncarnation(),
+    ...assignedEndpoint(deps, machine),
   }
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
   const alerts = role === 'server' ? assignedAlerts(deps) : ''

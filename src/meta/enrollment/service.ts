@@ -32,6 +32,7 @@ import { MachineRequests } from './requests.ts'
 import { checkNotSuperseded, restoreStatusOf, serversOf } from './restore-status.ts'
 import { unsealAuthority } from './sealed-key.ts'
 import { MachineSessions, pollMs } from './sessions.ts'
+import { EndpointReports } from '../endpoint/reports.ts'
 
 type Reply = holdfast.v1.CheckInReply.$Properties
 type Stream = Duplex<Reply, holdfast.v1.CheckInRequest>
@@ -45,6 +46,7 @@ const requestsMax = 2048
 export class EnrollmentService {
   readonly sessions: MachineSessions
   readonly requests: MachineRequests
+  readonly endpointReports: EndpointReports
   readonly #deps: EnrollmentDeps
   readonly #admission: Admission
   #requests = 0
@@ -54,6 +56,7 @@ export class EnrollmentService {
   constructor(deps: EnrollmentDeps & { readonly env: Pick<Env, 'entropy'> }) {
     this.#deps = deps
     this.sessions = new MachineSessions(deps.env.clock, () => deps.machine.points.machines())
+    this.endpointReports = new EndpointReports(deps)
     this.#admission = new Admission(deps, this.sessions)
     this.requests = new MachineRequests({
       env: deps.env,
@@ -231,6 +234,7 @@ export class EnrollmentService {
     for (;;) {
       const state = this.#state(checkIn)
       if (this.#needsCertificates(checkIn, state)) return this.#renew(checkIn, state)
+      this.endpointReports.heard(state.machine, request.endpoint)
       if (state.reply.stateTag !== request.stateTag) {
         await deps.replicator.barrier()
         const confirmed = this.#state(checkIn)

@@ -14,6 +14,7 @@ import type { DiskLookup } from './data/reads.ts'
 import type { Replicator } from '../common/types.ts'
 import type { ClusterTime } from '../time/cluster-time.ts'
 import type { KeyRotation } from '../keys/rotation.ts'
+import type { EndpointSources } from '../endpoint/stored.ts'
 
 /** A call's position in its client session. */
 export interface Ticket {
@@ -58,6 +59,8 @@ export interface HandlerDeps {
   readonly time?: ClusterTime
   /** Absent where the handlers run without a node. */
   readonly alerts?: AlertStatus
+  /** Absent where the handlers run without a node. */
+  readonly endpointReports?: EndpointSources['endpointReports']
   /** Absent where the handlers run without a node. */
   readonly handover?: Pick<Handover, 'searches' | 'notices'>
   /** Absent where the handlers run without a node, and in a simulated one. */

@@ -86,6 +86,7 @@ import { createDefaultsCalls } from './admin/defaults-calls.ts'
 import { createMasterKeyCalls } from '../keys/calls.ts'
 import { createHistoryCalls } from '../control/history/calls.ts'
 import { createRefillCalls } from '../control/refill/calls.ts'
+import { createEndpointCalls } from '../endpoint/calls.ts'
 
 /**
  * How many replicas each user may report. A report makes a storage node read a whole chunk, and takes a place in a queue
@@ -160,6 +161,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createRefillCalls(deps),
     ...createJobCalls(deps),
     ...createRoleCalls(deps, barrier),
+    ...createEndpointCalls(deps, barrier),
     ...createAlertCalls(deps, barrier),
     ...createCallerCalls(deps),
     ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),

@@ -7,6 +7,7 @@ import type { AlertTargetSettings } from '../alerts/targets.ts'
 import type { DrillStep, LiveFault, MachineDrillState } from '../drills/live.ts'
 import type { MachineNode } from './machines.ts'
 import type { DiskChange, DiskChanged } from '../disks/changes.ts'
+import type { EndpointCheck, EndpointSetting } from '../endpoint/setting.ts'
 
 export interface MachineActions {
   /** Sends a test message, once for each `requestId`. The output is the error, or empty. */
@@ -14,6 +15,12 @@ export interface MachineActions {
     readonly input: { readonly requestId: string; readonly name: string; readonly settings: AlertTargetSettings }
     readonly output: string
   }
+  readonly checkEndpoint: {
+    readonly input: { readonly setting: EndpointSetting; readonly isNewAddress: boolean }
+    readonly output: EndpointCheck
+  }
+  /** Waits some seconds. The output is true once the gateway and the console use the setting. */
+  readonly awaitEndpoint: { readonly input: EndpointSetting; readonly output: boolean }
   readonly drillState: { readonly input: null; readonly output: MachineDrillState }
   /** The output is the time of the fault on the machine's clock. */
   readonly injectFault: {

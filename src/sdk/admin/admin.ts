@@ -34,6 +34,7 @@ import { createDefaultsAdmin } from '../defaults/admin.ts'
 import { createMasterKeyAdmin } from '../master-key/admin.ts'
 import { isInStatus } from '../call/existence.ts'
 import { forLongWork } from '../call/long-work.ts'
+import { createEndpointAdmin } from '../endpoint/admin.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
 const changeMs = 80_000
@@ -124,6 +125,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     ...createTaskAdmin(env, meta),
     ...createEnrollmentAdmin(env, meta),
     masterKey: createMasterKeyAdmin(env, meta),
+    endpoint: createEndpointAdmin(env, meta),
     alerts: createAlertsAdmin(env, meta),
     drills: createDrillsAdmin(env, meta),
     defaults: createDefaultsAdmin(env, meta),

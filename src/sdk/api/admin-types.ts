@@ -24,6 +24,7 @@ import type { MasterKeyAdmin } from '../master-key/types.ts'
 import type { HistoryEvidence, HistoryReport, HistoryVerdict } from '../../model/history/evidence.ts'
 import type { LogFault } from '../../model/members/log-faults.ts'
 import type { WorkProgress } from '../../model/tasks/progress.ts'
+import type { EndpointAdmin, EndpointStatus } from '../endpoint/types.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -240,6 +241,8 @@ export interface ClusterStatus {
   readonly backup: BackupClaim | null
   /** Null if the leader knows no backup. */
   readonly lastBackup: LastBackup | null
+  /** Absent without an address or a public URL. */
+  readonly endpoint?: EndpointStatus
   /** Null when there is no leader, it runs an older version, or no disk has reported to it. */
   readonly space: SpaceUsage | null
   /** Open and recently closed incidents, newest first, without their decisions. */
@@ -519,6 +522,8 @@ export interface DiskWriteTest {
 export interface Admin extends ClockAdmin, TaskAdmin, EnrollmentAdmin {
   /** Rotation of the master key. */
   readonly masterKey: MasterKeyAdmin
+  /** Where clients reach the cluster. */
+  readonly endpoint: EndpointAdmin
   /** Who hears of a failure. */
   readonly alerts: AlertsAdmin
   /** Asks the leader. NO_QUORUM or UNAVAILABLE when there is none. */

@@ -26,6 +26,7 @@ import { isOutage, Outage } from './outage.ts'
 import type { Certificate, EnrollmentEnv, MachineKey } from './ports.ts'
 import type { SavedMachine } from './record.ts'
 import { findMachineKey, repairFiles, repairMasterKey } from './repair.ts'
+import type { EndpointReport } from '../../model/endpoint/setting.ts'
 
 /** Machines whose clocks are behind refuse a new certificate, so a renewal waits this long before it is used. */
 const settleMsMax = 5000
@@ -54,6 +55,7 @@ export interface FollowOptions extends WithTasks {
   /** Addresses of other machines, to try besides the saved members. */
   readonly seeds: readonly string[]
   readonly listenHost?: string
+  readonly endpointReport?: (() => EndpointReport | undefined) | undefined
   /** What the leader may request from this machine. */
   readonly actions?: ActionHandlers | undefined
   /** Gets the alert settings of each new state, even if the files cannot be written. */
@@ -271,12 +273,14 @@ export class Enrollment {
   ): Promise<string> {
     const requests = runner.progress()
     const tasks = reports.take()
+    const endpoint = options.endpointReport?.()
     const make = (): SignedRequest => ({
       key: this.#key,
       request: {
         ...this.#request(options, stateTag),
         lostMemberId: options.lostMemberId() ?? '',
         requests,
+        ...(endpoint && { endpoint: { ...endpoint, warnings: [...endpoint.warnings] } }),
         tasks,
         keepsStream: true,
       },

@@ -10,6 +10,7 @@ import { skewError, waitForClock } from './clock-skew.ts'
 import { fileNames, type MachineFiles } from './files.ts'
 import type { EnrollmentEnv, MachineKey } from './ports.ts'
 import type { SavedMachine } from './record.ts'
+import { settingOf } from '../../model/endpoint/setting.ts'
 
 export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
   const sent = present(reply.assignment, 'assignment')
@@ -25,6 +26,7 @@ export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
     ...(gatewayId !== '' && { gatewayId }),
     ...(id !== '' && { member: { id, state: nameOf(sent.memberState, memberStates, 'member_state') } }),
     members: sent.members.map((one) => ({ id: one.id, address: one.address })),
+    ...(sent.endpoint && { endpoint: { ...settingOf(sent.endpoint), servers: sent.endpointServers } }),
   }
 }
 

@@ -14,6 +14,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { Backups, Client, Death, Member, Membership, Processes, Reports, Services } from './ports.ts'
+import type { EndpointReport } from '../../model/endpoint/setting.ts'
 
 export interface MachineParts {
   readonly env: Pick<Env, 'clock' | 'log' | 'tasks'>
@@ -29,6 +30,7 @@ export interface MachineParts {
   readonly reports: Reports
   /** Gets the alert settings of each check-in. */
   readonly onAlerts?: (json: string) => void
+  readonly endpointReport?: () => EndpointReport | undefined
   /** What the leader may request from this machine. */
   readonly actions?: ActionHandlers
 }
@@ -143,7 +145,7 @@ export class Machine {
 
   /** Tells the cluster a new address, and then follows it until the machine stops. */
   async #followCluster(): Promise<void> {
-    const { env, enrollment, member, checkIncarnation, actions, onAlerts, say } = this.#parts
+    const { env, enrollment, member, checkIncarnation, actions, onAlerts, endpointReport, say } = this.#parts
     const { signal } = this.#stopping
     const { host, port, listenHost, s3Names, join } = this.#options
     const options = { log: env.log, tasks: env.tasks, s3Names, listenHost, seeds: join === undefined ? [] : [join] }
@@ -158,7 +160,15 @@ export class Machine {
     const onChange = (): void => this.#spawn(() => this.#followAssignment())
     this.#spawn(() =>
       enrollment.follow(
-        { ...options, actions, onAlerts, lostMemberId: () => member.lostId, checkIncarnation, onChange },
+        {
+          ...options,
+          actions,
+          onAlerts,
+          endpointReport,
+          lostMemberId: () => member.lostId,
+          checkIncarnation,
+          onChange,
+        },
         signal,
       ),
     )

@@ -4,6 +4,7 @@ import type { ActionHandlers } from '../../model/enrollment/machine-actions.ts'
 import type { Assignment, MachineNode } from '../../model/enrollment/machines.ts'
 import type { Log } from '../../ports/log.ts'
 import type { MoveOptions } from '../enrollment/enrollment.ts'
+import type { EndpointReport } from '../../model/endpoint/setting.ts'
 
 /** A process that finds the cluster through the members that it was started with. */
 export interface Client {
@@ -67,6 +68,7 @@ export interface Membership {
     options: Contact & {
       actions: ActionHandlers | undefined
       onAlerts: ((json: string) => void) | undefined
+      endpointReport: (() => EndpointReport | undefined) | undefined
       lostMemberId: () => string | undefined
       checkIncarnation: (incarnation: number) => Promise<void>
       onChange: () => void

@@ -67,6 +67,8 @@ export const readingCalls: ReadonlySet<string> = new Set<SessionCall>([
   'jobLags',
   'listJobNotes',
   'listAlerts',
+  'getEndpoint',
+  'checkEndpoint',
   'listTasks',
   'drillStatus',
 ])
@@ -89,6 +91,7 @@ const backgroundCalls: Partial<Record<SessionCall, string>> = {
 
 /** These need the supervisor of a machine. test/long/lost-replies/server.test.ts must lose a reply of each. */
 export const serverCalls: readonly string[] = [
+  'setEndpoint',
   'putAlertTarget',
   'removeAlertTarget',
   'testAlert',

@@ -234,6 +234,9 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/PutRole': [[admins, {}]],
   'Meta/DeleteRole': [[admins, {}]],
   'Meta/ListRoles': [[admins, {}]],
+  'Meta/GetEndpoint': [[monitors, {}]],
+  'Meta/CheckEndpoint': [[admins, {}]],
+  'Meta/SetEndpoint': [[admins, {}]],
   'Meta/PutAlertTarget': [[admins, {}]],
   'Meta/RemoveAlertTarget': [[admins, {}]],
   'Meta/ListAlerts': [

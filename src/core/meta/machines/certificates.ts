@@ -1,9 +1,11 @@
-/** Which certificates a machine gets, and when it gets new ones. All of it follows from the machine's record. */
+/** Which certificates a machine gets, and when it gets new ones. All of it follows from the replicated state. */
 
 import { loopbackHosts, type MachineNode } from '../../../model/enrollment/machines.ts'
 import type { RecordReader } from '../objects/versions.ts'
 import { isRemovedStorageNode, nodesOf, revokedMsOf } from './read.ts'
 import type { MachineRecord } from './schema.ts'
+import { endpointHosts, noEndpoint } from '../../../model/endpoint/setting.ts'
+import { readEndpoint } from '../endpoint/execute.ts'
 
 /** Certificates start at most this long after the entry that allowed them. */
 const postdatedMsMax = 2000
@@ -15,7 +17,9 @@ export interface CertifiedNode extends MachineNode {
 /** The nodes that the machine must run. A storage certificate names no loopback address: no client could need it. */
 export function certifiedNodes(reader: RecordReader, machine: MachineRecord): CertifiedNode[] {
   const { host, name, s3Names, lostMember } = machine
-  const hosts = { storage: [host], meta: [host, ...loopbackHosts], gateway: [host, name, ...loopbackHosts, ...s3Names] }
+  const own = [host, name, ...loopbackHosts, ...s3Names]
+  const shared = endpointHosts(readEndpoint(reader)?.setting ?? noEndpoint).filter((one) => !own.includes(one))
+  const hosts = { storage: [host], meta: [host, ...loopbackHosts], gateway: [...own, ...shared] }
   return nodesOf(machine)
     .filter(({ role, id }) => !(role === 'storage' ? isRemovedStorageNode(reader, id) : role === 'meta' && lostMember))
     .map((node) => ({ ...node, hosts: hosts[node.role] }))

@@ -14,6 +14,7 @@ import { type AuthorityRecord, authorityRecord, type KeyOwner, machineCommands, 
 import { putMachine } from './table.ts'
 import { changeToken, createToken } from './tokens.ts'
 import { requireCurrentKey } from '../keys/uses.ts'
+import { confirmEndpoint, setEndpoint } from '../endpoint/execute.ts'
 
 export type MachineCommand = Extract<Command, { kind: keyof typeof machineCommands }>
 
@@ -72,6 +73,10 @@ export function executeMachineCommand(tx: Transaction, command: MachineCommand):
       return joinMachine(tx, command)
     case 'renewMachine':
       return renewMachine(tx, command)
+    case 'setEndpoint':
+      return setEndpoint(tx, command)
+    case 'confirmEndpoint':
+      return confirmEndpoint(tx, command.incarnation)
     case 'noteLostMember': {
       const machine = admittedMachine(tx, command.publicKey)
       if (machine.member?.id === command.id) putMachine(tx, { ...machine, lostMember: true })

@@ -29,6 +29,7 @@ import { retireKey } from './retire.ts'
 import { machineKeys, type MachineRecord, retiredRecord } from './schema.ts'
 import { putMachine } from './table.ts'
 import { changeToken, validToken } from './tokens.ts'
+import { checkNotFloating } from '../endpoint/execute.ts'
 
 export type JoinCommand = Extract<Command, { kind: 'joinMachine' }>
 export type RenewCommand = Extract<Command, { kind: 'renewMachine' }>
@@ -131,6 +132,7 @@ export function checkJoin(reader: RecordReader, command: JoinCommand): MachineRe
   const { machinesMax } = enrollmentLimits
   if (others.length >= machinesMax) refuse('QUOTA_EXCEEDED', `the cluster has ${machinesMax} machines, its limit`)
   checkLocation(others, command)
+  checkNotFloating(reader, command.host)
   return former
 }
 
@@ -202,6 +204,7 @@ export function checkRenewal(reader: RecordReader, command: RenewCommand): Machi
   const isMoved = command.host !== machine.host || command.port !== machine.port
   // Machines that joined later must not make a recorded address invalid.
   checkLocation(isMoved ? readMachines(reader).filter(({ name }) => name !== machine.name) : [], command)
+  if (isMoved) checkNotFloating(reader, command.host)
   return machine
 }
 

@@ -19,6 +19,7 @@ import type { NodeRole } from '../../../model/access/security.ts'
 import { machineRoles, memberStates } from '../../../model/enrollment/machines.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { credentialParent } from '../schema/access-records.ts'
+import { endpointCommands } from '../endpoint/schema.ts'
 
 export const machineKeys = {
   authority: (): Uint8Array => utf8('1a'),
@@ -126,6 +127,7 @@ const now = { nowMs: uint }
 const location = { host: text, port: uint }
 
 export const machineCommands = {
+  ...endpointCommands,
   importAuthority: { tag: 320, body: trailing(struct({ ...now, ...authorityFields }), { masterKeyCheck: text }) },
   noteMasterKeyExport: { tag: 321, body: struct({ ...now, check: text }) },
   /** Ignored if the same token exists. */

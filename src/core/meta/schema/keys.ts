@@ -65,6 +65,7 @@
  * | `1F` | - | the totals of the chunks that await refill |
  * | `1#`, `#` | see summaries/schema.ts | summaries of the chunk records, and their build |
  * | `5` | see roles/schema.ts | roles, and the users that logins created |
+ * | `1e` | see endpoint/schema.ts | the floating address and the public URLs |
  * | `1l`, `1s` | see alerts/schema.ts | alert targets and mutes |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */

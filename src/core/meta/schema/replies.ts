@@ -92,6 +92,7 @@ const sessionKinds = [
   'removeAlertTarget',
   'muteAlert',
   'resumeAlerts',
+  'setEndpoint',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

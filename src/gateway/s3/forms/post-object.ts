@@ -8,7 +8,7 @@ import { uriEncode } from '../../../core/s3/request/uri.ts'
 import { parseXml } from '../../../core/s3/request/xml-reader.ts'
 import { element } from '../../../core/s3/xml.ts'
 import { keyBytesMax } from '../../../model/names.ts'
-import type { S3Call, S3Response } from '../call.ts'
+import { bucketUrl, type S3Call, type S3Response } from '../call.ts'
 import { notImplemented } from '../minio/refusals.ts'
 import { putObject } from '../objects/put.ts'
 import { FormReader, type FormStart } from './form-reader.ts'
@@ -85,7 +85,7 @@ function answer(call: S3Call, fields: Fields, { headers = {} }: S3Response): S3R
   const etag = headers['etag'] ?? ''
   const redirect = redirectOf(fields, `bucket=${bucket}&key=${uriEncode(key)}&etag=${uriEncode(etag)}`)
   if (redirect !== undefined) return { status: 303, headers: { ...headers, location: redirect } }
-  const location = `${call.origin}${call.isVirtualHost ? '' : `/${bucket}`}/${uriEncode(key)}`
+  const location = `${bucketUrl(call)}/${uriEncode(key)}`
   const located = { headers: { ...headers, location } }
   const status = fields.get('success_action_status')
   if (status !== '201') return { ...located, status: status === '200' ? 200 : 204 }

@@ -6,7 +6,7 @@ import { parsePartList } from '../../../core/s3/multipart/part-list.ts'
 import { keyEncoder } from '../../../core/s3/objects/listing.ts'
 import { element, root } from '../../../core/s3/xml.ts'
 import type { Conditions } from '../../../sdk/api/types.ts'
-import type { S3Call, S3Response } from '../call.ts'
+import { bucketUrl, type S3Call, type S3Response } from '../call.ts'
 import { customerKeyOf, encryptionHeaders } from '../objects/shared/encryption.ts'
 import { authorizeNewObject } from '../objects/shared/new-object.ts'
 import { checksumXml, quoted, writtenHeaders } from '../objects/shared/response-headers.ts'
@@ -75,7 +75,7 @@ export async function completeMultipartUpload(call: S3Call): Promise<S3Response>
   return {
     headers: await writtenHeaders(call, written),
     body: root('CompleteMultipartUploadResult', [
-      element('Location', `${call.origin}/${bucketName}/${keyEncoder('url')(key)}`),
+      element('Location', `${bucketUrl(call)}/${keyEncoder('url')(key)}`),
       element('Bucket', bucketName),
       element('Key', key),
       element('ETag', quoted(written.s3Etag)),

@@ -24,6 +24,7 @@ import type { ClusterTime } from '../../time/cluster-time.ts'
 import { clockFindings } from '../../time/report.ts'
 import type { KeyRotation } from '../../keys/rotation.ts'
 import { workEntry } from '../../../wire/task-reports.ts'
+import { endpointNotices, endpointStatus } from '../../endpoint/status.ts'
 
 export type ControlPart = Pick<
   holdfast.v1.StatusReply.$Properties,
@@ -89,6 +90,7 @@ function composeParts(
   const lastBackup = backupAges?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
   const alerts = sources.alerts?.findings()
+  const endpoint = endpointStatus(sources)
   const voters = whole.peers.filter(({ role }) => role !== 'learner')
   const ofOtherHistories = sources.replicator.peersOfOtherHistories?.().map(({ id }) => id) ?? []
   const listed = membersStatus(whole, sources.control.current)
@@ -129,11 +131,13 @@ function composeParts(
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
       ...(sources.drills?.notices() ?? []),
       ...(sources.rotation?.notices() ?? []),
+      ...endpointNotices(sources),
       ...(alerts?.notices ?? []),
       ...(sources.handover?.notices() ?? []),
       ...clocks.notices.filter(({ code }) => !security.notices.some((one) => one.code === code)),
     ],
     ...(backup && { backup }),
+    ...(endpoint && { endpoint }),
     ...(lastBackup && { lastBackup }),
     gateways: gateways?.list().map((one) => ({ ...one, machine: gatewayMachines?.get(one.id) ?? '' })) ?? [],
     replication: jobs?.lags.map(lagEntry) ?? [],

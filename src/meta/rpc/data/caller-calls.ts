@@ -7,6 +7,7 @@ import { limitsOf } from '../../access/principal.ts'
 import { writeDomainsOf } from '../../control/placement/place-chunks.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireLeader } from '../propose.ts'
+import { endpointStatus } from '../../endpoint/status.ts'
 
 export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'findLeader' | 'diskGenerations' | 'whoAmI'> {
   const { queries } = deps.machine
@@ -41,6 +42,7 @@ export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'findLeade
       actions: Object.keys(clusterActions),
       clusterVersion: deps.machine.cluster()?.version ?? 0,
       s3Endpoints: s3EndpointsOf(deps),
+      publicUrl: endpointStatus(deps)?.url ?? '',
     }),
   }
 }

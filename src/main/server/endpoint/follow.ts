@@ -1,0 +1,21 @@
+/** Lets the gateway and the console of a server follow the endpoint setting without a restart. */
+
+import { type ClusterPublic, readClusterFile } from '../../local/cluster-file.ts'
+
+export const rereadMs = 1000
+
+/** `dir` is the value of --server-dir. The result is cheap enough for each request, and never throws. */
+export function followPublic(dir: string | undefined): () => ClusterPublic | undefined {
+  let current: ClusterPublic | undefined
+  let readMs = Number.NEGATIVE_INFINITY
+  return () => {
+    if (dir === undefined || performance.now() - readMs < rereadMs) return current
+    readMs = performance.now()
+    try {
+      current = readClusterFile(dir)?.public ?? current
+    } catch {
+      // A damaged file must fail no request, so the last setting stays.
+    }
+    return current
+  }
+}

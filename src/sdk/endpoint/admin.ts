@@ -1,0 +1,100 @@
+/** Implements `store.admin.endpoint`. */
+
+import { checkedSetting } from '../../core/endpoint/checks.ts'
+import {
+  endpointHosts,
+  type EndpointSetting,
+  isSameSetting,
+  noEndpoint,
+  settingOf,
+} from '../../model/endpoint/setting.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { pick } from '../call/required-fields.ts'
+import { sleep, within } from '../call/scope.ts'
+import { checkText } from '../call/validate.ts'
+import type { MetaCaller } from '../meta/calls.ts'
+import type { EndpointAdmin, EndpointChange, EndpointStatus } from './types.ts'
+
+/** The leader waits 20 s for the machines. */
+const attemptMs = 25_000
+const holderMs = 15_000
+const pollMs = 250
+
+export function endpointOf(status: holdfast.v1.EndpointStatus): EndpointStatus {
+  return {
+    setting: settingOf(status.setting),
+    ...pick(status, 'url', 'consoleUrl', 'holders', 'isSuspended', 'warnings'),
+  }
+}
+
+function changed(before: EndpointSetting, change: EndpointChange): EndpointSetting {
+  const fields = Object.keys(noEndpoint)
+  const given = Object.entries({ ...change }).filter(([, value]) => value !== undefined)
+  if (given.length === 0 || given.some(([field]) => !fields.includes(field)))
+    throw new StoreError('INVALID_ARGUMENT', `a change of the endpoint has some of the fields ${fields.join(', ')}`)
+  const { trustedProxies, ...texts } = { ...before, ...Object.fromEntries(given) }
+  for (const [field, value] of Object.entries(texts)) checkText(value, field)
+  if (!Array.isArray(trustedProxies)) throw new StoreError('INVALID_ARGUMENT', 'trustedProxies must be an array')
+  for (const range of trustedProxies) checkText(range, 'a trusted proxy')
+  return checkedSetting({ ...texts, trustedProxies })
+}
+
+function droppedHosts(before: EndpointSetting, now: EndpointSetting): string[] {
+  const dropped = endpointHosts(before).filter((host) => !endpointHosts(now).includes(host))
+  return dropped.map((host) => `${host} is no longer set: change the clients that use it`)
+}
+
+export function createEndpointAdmin({ clock }: Env, meta: MetaCaller): EndpointAdmin {
+  const get = async (signal: AbortSignal): Promise<EndpointStatus> =>
+    endpointOf(await meta.call('getEndpoint', {}, { signal }))
+  /** Resolves to warnings. */
+  const store = async (given: EndpointSetting, signal: AbortSignal): Promise<string[]> => {
+    const setting = settingOf(given)
+    await meta.call('setEndpoint', setting, { signal })
+    return (await meta.call('checkEndpoint', { setting, waits: true }, { signal, attemptMs })).warnings
+  }
+  const untilHeld = async (signal: AbortSignal): Promise<EndpointStatus> => {
+    for (const endMs = clock.monotonicMs() + holderMs; ; await sleep(clock, pollMs, signal)) {
+      const status = await get(signal)
+      if (status.setting.address === '' || status.holders.length > 0) return status
+      const warning = 'no machine has taken the address yet: see "holdfast doctor"'
+      if (clock.monotonicMs() >= endMs) return { ...status, warnings: [...status.warnings, warning] }
+    }
+  }
+  return {
+    get: (options = {}) => within(clock, options, 'read the address', get),
+    url: (options = {}) =>
+      within(
+        clock,
+        options,
+        'read the public URL',
+        async (signal) => (await meta.call('whoAmI', {}, { signal })).publicUrl,
+      ),
+    set: (change, options = {}) =>
+      within(clock, options, 'set the address', async (signal) => {
+        // Bad input needs no cluster.
+        changed(noEndpoint, change)
+        const stored = await get(signal)
+        // A copy that gets a name of its own must not inherit the original's address.
+        const before = stored.isSuspended ? noEndpoint : stored.setting
+        const setting = settingOf(changed(before, change))
+        const checked = await meta.call(
+          'checkEndpoint',
+          { setting, force: options.force === true },
+          { signal, attemptMs },
+        )
+        const late = await store(setting, signal)
+        const status = await untilHeld(signal)
+        const warnings = [...checked.warnings, ...late, ...status.warnings, ...droppedHosts(before, setting)]
+        return { ...status, warnings: [...new Set(warnings)] }
+      }),
+    remove: (options = {}) =>
+      within(clock, options, 'remove the address', async (signal) => {
+        const { setting } = await get(signal)
+        if (!isSameSetting(setting, noEndpoint)) await store(noEndpoint, signal)
+        return setting
+      }),
+  }
+}

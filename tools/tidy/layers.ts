@@ -84,6 +84,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console/trend.ts',
       'cli/archive/facts.ts',
       'cli/can-lose.ts',
+      'cli/endpoint/rows.ts',
       'cli/data/rewind/totals.ts',
       'sdk/rewind/types.ts',
       'cli/format.ts',

@@ -24,6 +24,8 @@ export interface PageFile {
 /** The S3 gateway that presigned links point to. */
 export interface Gateway {
   readonly endpoint: string
+  /** A single server that knows only its loopback address. */
+  readonly lacksName?: true
   /** The key that `holdfast up` made, if it runs the cluster. */
   readonly credentials?: Credentials | undefined
 }

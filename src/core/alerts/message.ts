@@ -17,6 +17,7 @@ export interface MessageContext {
   readonly machine: string
   readonly target: string
   readonly wallMs: number
+  readonly consoleUrl?: string
   readonly observation?: Observation | undefined
 }
 
@@ -76,7 +77,7 @@ function fieldsOf({ code, machine, severity, summary, sinceMs, endedMs, isDrill 
 }
 
 export function composeMessage(news: News, context: MessageContext): Message {
-  const { clusterId, machine, target, wallMs, observation } = context
+  const { clusterId, machine, target, wallMs, observation, consoleUrl } = context
   const beganMs = Math.min(...news.resolved.map(({ sinceMs }) => sinceMs))
   const incidents = observation?.incidents.filter(({ detectedMs }) => detectedMs >= beganMs - incidentLeadMs) ?? []
   const [firing, resolved] = [distinct(news.firing).map(firingLines), distinct(news.resolved).map(resolvedLines)]
@@ -91,6 +92,7 @@ export function composeMessage(news: News, context: MessageContext): Message {
     incidents.map(incidentLine),
     [
       ...(observation === undefined ? [] : [`Status: ${observation.summary}`]),
+      ...(consoleUrl ? [`Console: ${consoleUrl}/`] : []),
       `Sent by machine ${machine} of cluster ${clusterId} at ${showTime(wallMs)}.`,
     ],
   ]
@@ -102,6 +104,7 @@ export function composeMessage(news: News, context: MessageContext): Message {
       clusterId,
       machine,
       timeMs: wallMs,
+      ...(consoleUrl && { consoleUrl }),
       firing: news.firing.map(fieldsOf),
       resolved: news.resolved.map(fieldsOf),
       incidents,

@@ -32,13 +32,15 @@ async function clientVariables(dir: string, isLocal = false): Promise<Record<str
   const endpoint = (!isLocal && published?.url) || s3.endpoint
   const needsCa = [endpoint, s3.endpoint].every((url) => url.startsWith('https:')) && !hasOwnCertificate
   const ca = needsCa && security !== undefined ? directorySecurity(dir, security).ca : undefined
+  const isBundled = ca !== undefined && !isLocal && published?.mayBeProxy === true
+  const trusted = isBundled ? (await import('../server/endpoint/ca-bundle.ts')).bundleWith(dir, ca) : ca
   return {
     AWS_ENDPOINT_URL: endpoint,
     AWS_ACCESS_KEY_ID: s3.accessKeyId,
     AWS_SECRET_ACCESS_KEY: s3.secretAccessKey,
     AWS_REGION: region,
     AWS_DEFAULT_REGION: region,
-    ...(ca !== undefined && { AWS_CA_BUNDLE: ca }),
+    ...(trusted !== undefined && { AWS_CA_BUNDLE: trusted }),
   }
 }
 

@@ -35,9 +35,15 @@ const weekMs = 7 * 86_400_000
 /** The gateway that `holdfast up` runs in `dir`. With `meta`, only if the directory holds that cluster. */
 export function gatewayIn(dir: string, meta: readonly string[] = []): Gateway | undefined {
   try {
-    const { s3, meta: nodes = [] } = readClusterFile(dir) ?? {}
+    const { s3, single, public: published, meta: nodes = [] } = readClusterFile(dir) ?? {}
     if (s3 === undefined || !meta.every((address) => nodes.some((node) => node.address === address))) return undefined
-    return { endpoint: s3.endpoint, credentials: { accessKeyId: s3.accessKeyId, secretAccessKey: s3.secretAccessKey } }
+    const endpoint = published?.linkUrl ?? s3.endpoint
+    const lacksName = single && published?.url === '' && endpoint.includes('//127.0.0.1:')
+    return {
+      endpoint,
+      ...(lacksName && { lacksName }),
+      credentials: { accessKeyId: s3.accessKeyId, secretAccessKey: s3.secretAccessKey },
+    }
   } catch {
     // The file of another user must not get in the way of an explicit endpoint.
     return undefined
@@ -68,10 +74,18 @@ async function share(surroundings: Surroundings, target: string, flags: ShareFla
   const dir = clientDirectory(flags, environment)
   const connection = findConnection({ meta, dir, profile, ...securityOfFlags(flags) }, environment)
   const gateway = findGateway(connection.meta, { ...flags, dir }, environment)
-  if (gateway === undefined) {
-    throw new StoreError('USAGE', `no S3 gateway is known: give --endpoint URL, or set ${s3EndpointVariable}`)
+  let endpoint = gateway?.endpoint
+  // Only a cluster with TLS can have a public URL.
+  if (endpoint === undefined && connection.ca !== undefined && connection.credentials !== undefined) {
+    await runWithStore(surroundings, flags, async (run) => {
+      endpoint = (await run.store.admin.endpoint.url(run.limits)) || undefined
+    })
   }
-  const credentials = connection.credentials ?? gateway.credentials
+  if (endpoint === undefined) {
+    const advice = `give --endpoint URL, set ${s3EndpointVariable}, or name one with "holdfast address set"`
+    throw new StoreError('USAGE', `no S3 gateway is known: ${advice}`)
+  }
+  const credentials = connection.credentials ?? gateway?.credentials
   if (credentials === undefined) {
     throw new StoreError(
       'UNAUTHENTICATED',
@@ -80,13 +94,15 @@ async function share(surroundings: Surroundings, target: string, flags: ShareFla
   }
   const nowMs = Date.now()
   const query = versionId === undefined ? {} : { versionId }
-  const url = presignUrl(nodeCrypto, { ...name, endpoint: gateway.endpoint, query, credentials, nowMs, expiresSeconds })
+  const url = presignUrl(nodeCrypto, { ...name, endpoint, query, credentials, nowMs, expiresSeconds })
   // A key without a CA may belong to a cluster without TLS, to which a client never sends one.
   if (connection.credentials === undefined || connection.ca !== undefined) {
     await runWithStore(surroundings, flags, async (run) => {
       await suggestBelow(run, name, 'use ls', () => run.store.head(name.bucket, name.key, { ...run.limits, versionId }))
     })
   }
+  if (flags.endpoint === undefined && !environment[s3EndpointVariable] && gateway?.lacksName === true)
+    warn(surroundings, 'the link works only on this machine: name its URL with "holdfast address set --url URL"')
   if (credentials.sessionToken)
     warn(surroundings, 'the link ends with your temporary key, whose expiry "holdfast whoami" shows')
   const result = { ...name, versionId, url, expiresMs: nowMs + expiresSeconds * 1000 }
@@ -97,7 +113,7 @@ export function addShareCommand(program: Command, surroundings: Surroundings): v
   withCommon(program.command('share <object>'))
     .description('print a link with which anyone can download bucket/name from the S3 gateway until it expires')
     .option('--expires <time>', 'how long the link works, at most 7d', '1h')
-    .option('--endpoint <url>', `URL of the gateway (default: ${s3EndpointVariable}, then cluster.json under --dir)`)
+    .option('--endpoint <url>', `URL of the gateway (default: ${s3EndpointVariable}, then the cluster's public URL)`)
     .addOption(versionIdOption('link to this version, not to the current one'))
     .addHelpText(
       'after',

@@ -44,6 +44,8 @@ import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 import { updateMinioKey } from './setup/minio-key.ts'
 import { MachineEndpoint } from './endpoint/machine-endpoint.ts'
+import { refreshBundle } from './endpoint/ca-bundle.ts'
+import { publicEntry } from './endpoint/published.ts'
 
 export interface MachineContext {
   readonly env: Pick<Env, 'clock' | 'log' | 'tasks'>
@@ -232,6 +234,7 @@ function reportsOf(start: MachineStart, machineDisks: MachineDisks, storeOf: () 
         const text = JSON.stringify(content)
         if (text !== lastWritten) writeClusterFile(layout.settings.dir, content)
         lastWritten = text
+        if (content.public?.mayBeProxy && content.security) refreshBundle(layout.settings.dir, content.security.ca)
       } catch (error) {
         say(isStoreError(error) ? error.message : `write cluster.json: ${(error as Error).message}`)
       }
@@ -266,6 +269,7 @@ export function composeMachine(start: MachineStart): Machine {
     () => enrollment.assignment,
     (id) => storagePort(runningAssignment(start), id),
   )
+  start.alerter.consoleUrl = () => publicEntry(layout, enrollment.assignment).consoleUrl
   const endpoint = new MachineEndpoint(layout, () => enrollment.assignment)
   for (const warning of endpoint.report()?.warnings ?? []) say(warning)
   let store: Store | undefined

@@ -43,6 +43,8 @@ const testsKeptMax = 32
 export class Alerter {
   /** The last line that the server has printed. It explains a start that hangs. */
   lastLine = ''
+  /** The console's public URL, or empty. */
+  consoleUrl: () => string = () => ''
   readonly #env: AlertEnv
   readonly #cache: AlertCache
   readonly #members: AlertMembers
@@ -208,7 +210,7 @@ export class Alerter {
   #send(target: string, settings: AlertTargetSettings, news: News): Promise<Sent> {
     const { clusterId, machine } = this.#saved
     const context = { clusterId, machine, target, wallMs: this.#env.clock.wallMs(), observation: this.#observation }
-    return send(this.#env, settings, composeMessage(news, context))
+    return send(this.#env, settings, composeMessage(news, { ...context, consoleUrl: this.consoleUrl() }))
   }
 
   async #deliver(target: Target, news: News): Promise<void> {

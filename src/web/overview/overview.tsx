@@ -12,6 +12,7 @@ import { Charts, useHistory } from './activity.tsx'
 import { Capacity } from './capacity.tsx'
 import { MachineMap, MetaNodes } from './map.tsx'
 import { Archives, Backup, CanLose, Copies } from './safety.tsx'
+import { Endpoint } from './endpoint.tsx'
 
 type Status = NonNullable<LiveState['status']>
 
@@ -198,6 +199,7 @@ export function Overview({ live }: { readonly live: Live }): VNode {
             <CanLose status={status} />
             <Backup status={status} />
           </div>
+          <Endpoint status={status} />
           <Copies status={status} />
           <Archives status={status} />
           <Charts points={points} marks={marks} />

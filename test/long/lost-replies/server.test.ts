@@ -48,6 +48,12 @@ describe('long: commands on servers whose replies are lost', () => {
     }
   })
 
+  it('set and remove the public URL', async () => {
+    expect(await change('address set --name s3.example')).to.include('https://s3.example:')
+    await machine('a').untilHealthy(3)
+    expect(await change('address rm')).to.include('--name s3.example')
+  })
+
   it('run one drill', async () => {
     const store = await connect({ dir: machine('a').dir })
     try {

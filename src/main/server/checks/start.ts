@@ -35,6 +35,7 @@ import { checkPorts, checkReachable } from './ports.ts'
 import { countsOf, withinFreePorts } from './processes.ts'
 import { disksOfLastRun, lastClusterFile, recallSettings } from './saved-settings.ts'
 import { enrollmentEnv } from '../../enrollment/compose.ts'
+import { withMinioUrls } from '../endpoint/minio-urls.ts'
 
 export interface CheckedStart {
   readonly action: Action
@@ -141,7 +142,8 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
     settings,
     place: await choosePlace(settings, isUnplaced ? [] : undefined),
   }
-  const layout = { settings: placed, addresses: addressesOf(placed, place) }
+  const complete = withMinioUrls(placed, environment, warnings)
+  const layout = { settings: complete, addresses: addressesOf(complete, place) }
   const disks = await inspectDisks(disksEnv, settings)
   // The meta node that a machine takes over may have to answer the join, so it can still be running.
   const takesOver = action === 'join' && existsSync(metaDirectory(dir))

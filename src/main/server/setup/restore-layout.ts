@@ -17,11 +17,15 @@ type Options = ServerState['options']
 
 /** The disks may be in another machine now. The restored record says where the old one was. */
 const placeOptions = ['disk', 'advertise', 'machine', 'zone']
+/** In a copy, these would lead to the original. */
+const urlOptions = ['public-url', 'console-url']
 
 /** Leaves out options whose file was lost too, together with the others of their group, such as `tls-`. */
 function usable(options: Options, warn: (line: string) => void): Options {
   const groupOf = (name: string): string => /^(tls|oidc)-/.exec(name)?.[0] ?? name
-  const entries = Object.entries(options).filter(([name]) => !placeOptions.includes(name))
+  const entries = Object.entries(options).filter(([name]) => ![...placeOptions, ...urlOptions].includes(name))
+  for (const name of urlOptions.filter((one) => options[one] !== undefined))
+    warn(`this machine had --${name} ${String(options[name])}: unless this is a copy, give it again at the next start`)
   const lost = entries.filter(([, value]) => typeof value === 'string' && isAbsolute(value) && !existsSync(value))
   for (const [name, path] of lost)
     warn(`this machine had --${name} ${String(path)}, which is missing: give it again at the next start`)

@@ -104,6 +104,8 @@ class ArchiveTasks implements TaskBodies {
       const { missingFiles, stopped } = await prune(this.#ports.env, options)
       await this.#noteDamage(context, missingFiles)
       await this.#list(archive, context)
+      // A rule can be added at any time. The check comes last, so that it stops no pruning.
+      await archive.files.checkLifecycle()
       if (stopped !== undefined) throw new StoreError('CONDITION_FAILED', stopped)
     })
   }

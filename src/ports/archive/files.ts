@@ -27,6 +27,8 @@ export interface ArchiveFiles {
   lock(name: string, untilMs: number): Promise<void>
   /** Removes all versions. Resolves to false if a lock keeps the file. */
   remove(name: string): Promise<boolean>
+  /** Rejects with CONDITION_FAILED if a lifecycle rule would harm the files. Resolves to false if the store hides its rules. */
+  checkLifecycle(): Promise<boolean>
   /** The store's clock. */
   nowMs(): Promise<number>
 }

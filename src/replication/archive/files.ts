@@ -13,6 +13,7 @@ import type { CallOptions, S3Connection } from '../s3/connection.ts'
 import { type ObjectName, S3Reader } from '../s3/reader.ts'
 import { S3Writer } from '../s3/writer.ts'
 import { versionsWithHidden } from './hidden-files.ts'
+import { refuseHarmfulRules } from './lifecycle.ts'
 
 const knownFilesMax = 4096
 /** Only the oldest versions of a file are considered. */
@@ -135,6 +136,12 @@ class S3ArchiveFiles implements ArchiveFiles {
       }
     }
     return true
+  }
+
+  async checkLifecycle(): Promise<boolean> {
+    const found = await this.#reader.setting(this.#bucket, 'lifecycle', this.#options)
+    if (found.state === 'set') refuseHarmfulRules(found.value, this.#bucket, this.#prefix)
+    return found.state !== 'denied' && found.state !== 'unsupported'
   }
 
   nowMs(): Promise<number> {

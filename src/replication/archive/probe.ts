@@ -1,11 +1,9 @@
 /** Checks that a store can keep an archive. It tries each kind of request that runs, pruning and a restore need. */
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
-import { folders, randomNameBytes } from '../../core/archive/names.ts'
-import { childOf, childrenOf, remoteText, textOf } from '../../core/s3/client/document.ts'
-import type { XmlElement } from '../../core/s3/xml.ts'
+import { randomNameBytes } from '../../core/archive/names.ts'
+import { textOf } from '../../core/s3/client/document.ts'
 import { StoreError } from '../../model/errors.ts'
-import { quote } from '../../model/names.ts'
 import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import type { S3Connection } from '../s3/connection.ts'
 import { S3Reader } from '../s3/reader.ts'
@@ -29,47 +27,16 @@ interface Probe extends ProbeOptions {
 }
 
 const trialLockMs = 120_000
-/** Storage classes whose objects must be thawed before a read. */
-const coldClass = /^GLACIER$|ARCHIVE/i
 
 function refuse(message: string): never {
   throw new StoreError('CONDITION_FAILED', message)
 }
 
-function appliesTo(rule: XmlElement, prefix: string): boolean {
-  const filter = childOf(childOf(rule, 'Filter'), 'And') ?? childOf(rule, 'Filter')
-  // The archive's files have no tags.
-  if (textOf(rule, 'Status') === 'Disabled' || textOf(childOf(filter, 'Tag'), 'Key') !== undefined) return false
-  const ruled = textOf(filter, 'Prefix') ?? textOf(rule, 'Prefix') ?? ''
-  return Object.values(folders).some(
-    (folder) => ruled.startsWith(prefix + folder) || (prefix + folder).startsWith(ruled),
+async function checkLifecycle({ files, bucket, warnings }: Probe): Promise<void> {
+  if (await files.checkLifecycle()) return
+  warnings.push(
+    `cannot read the lifecycle rules of ${bucket} (s3:GetLifecycleConfiguration): check that none expires the archive's files`,
   )
-}
-
-function harmOf(action: XmlElement): string | undefined {
-  const isTimed = ['Days', 'Date', 'NoncurrentDays', 'NewerNoncurrentVersions'].some((name) => textOf(action, name))
-  if (action.name.endsWith('Expiration') && isTimed) return 'delete files that points still need'
-  if (action.name.endsWith('Transition') && coldClass.test(textOf(action, 'StorageClass') ?? '')) {
-    return 'move files to cold storage, where a restore cannot read them'
-  }
-  return undefined
-}
-
-async function checkLifecycle({ reader, bucket, prefix, signal, warnings }: Probe): Promise<void> {
-  const found = await reader.setting(bucket, 'lifecycle', { signal })
-  if (found.state === 'denied' || found.state === 'unsupported') {
-    warnings.push(
-      `cannot read the lifecycle rules of ${bucket} (s3:GetLifecycleConfiguration): check that none expires the archive's files`,
-    )
-  }
-  for (const rule of childrenOf(found.state === 'set' ? found.value : undefined, 'Rule')) {
-    const harm = rule.children.map(harmOf).find((one) => one !== undefined)
-    if (harm === undefined || !appliesTo(rule, prefix)) continue
-    const name = quote(remoteText(textOf(rule, 'ID') ?? ''))
-    refuse(
-      `the lifecycle rule ${name} of ${bucket} would ${harm}: remove the rule, or choose a prefix that it does not cover`,
-    )
-  }
 }
 
 function refuseLock({ bucket }: Probe, why: string): never {

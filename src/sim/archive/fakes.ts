@@ -55,6 +55,10 @@ export class MemoryArchiveFiles implements ArchiveFiles {
     file.lockedUntilMs = Math.max(file.lockedUntilMs, untilMs)
   }
 
+  async checkLifecycle(): Promise<boolean> {
+    return true
+  }
+
   async remove(name: string): Promise<boolean> {
     await this.before('remove', name)
     if ((this.stored.get(name)?.lockedUntilMs ?? 0) > this.#nowMs()) return false

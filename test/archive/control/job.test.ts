@@ -145,6 +145,21 @@ describe('the job of an archive', () => {
   )
 
   it(
+    'reports a lifecycle rule that the store gets later, and still makes points',
+    onSite(async (site) => {
+      const { archives, files } = await start(site)
+      await archives.run({ wait: true })
+      files.checkLifecycle = () => Promise.reject(new StoreError('CONDITION_FAILED', 'a rule would delete files'))
+      const operator = { store: site.store, env: site.envOf('cli'), signal: new AbortController().signal, wait: true }
+      const job = await site.store.admin.jobs.get(archiveJobName())
+      expect(await failureOf(requestTask(operator as unknown as Operator, job, 'prune'))).to.include('would delete')
+      expect((await archives.run({ wait: true }))?.state).to.equal('complete')
+      await site.sleep(60_000)
+      expect(await codesOf(site)).to.eql(['ARCHIVE_FAILING'])
+    }),
+  )
+
+  it(
     'reports weaker settings until they are set back',
     onSite(async (site) => {
       const { jobs } = site.store.admin

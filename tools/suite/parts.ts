@@ -68,6 +68,7 @@ const shardCounts: Readonly<Record<string, number>> = {
   'disk-kill': 3,
   drills: 3,
   history: 2,
+  install: 3,
   large: 2,
 }
 

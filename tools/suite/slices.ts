@@ -24,9 +24,14 @@ export function shardOf<T>(items: readonly T[], { index, count }: Slice): T[] {
   return items.filter((_, i) => i % count === index - 1)
 }
 
-/** Any commit can break the installation, a real S3 client or the move from MinIO, and no faster test would notice. */
+/**
+ * Any commit can break the installation, a real S3 client or the move from MinIO, and no faster test would notice.
+ * The first shard of `install` is `npm pack`. The others build the same package again from git, so they rotate.
+ */
 function isInEverySlice({ name }: Part): boolean {
-  return name.startsWith('long/install/install') || name === 'long/s3/s3-clients' || name === 'long/migration/migrate'
+  return (
+    /^long\/install\/install(-|\/1$)/.test(name) || name === 'long/s3/s3-clients' || name === 'long/migration/migrate'
+  )
 }
 
 /** What a part adds to the run time of a slice: most parts share the machine with another one. */

@@ -1,5 +1,6 @@
 #!/bin/sh
-# A --fault-command for the cluster of the install guide: holdfast help drills/live-clusters (docs/operating/drills.md).
+# A --fault-command for the cluster of the install guide: holdfast help drills (docs/operating/drills.md).
+# Machines that run the unit holdfast-server need no script, because they inject the faults themselves.
 # It needs ssh and sudo without a password. Change `host` and `unit` for your machines and node ids.
 set -eu
 

@@ -41,6 +41,8 @@ export interface Surroundings {
     keyFile: string | undefined,
     limits: CallLimits,
   ) => Promise<ArchivePoints>
+  /** The variables that `holdfast env` prints. */
+  readonly clientVariables?: (options: CommonOptions) => Promise<Readonly<Record<string, string>>>
   /** Default: the environment of this process. */
   readonly environment?: Environment
   readonly stdout: Terminal

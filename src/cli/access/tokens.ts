@@ -45,6 +45,7 @@ async function create(run: Run, options: CreateTokenOptions): Promise<void> {
       : 'A storage token admits machines that store and can read chunks: keep it secret.',
     'Copy it into a file on the new machine, and run there:',
     `  ${await joinCommand(run.store, run.limits)}`,
+    'With sudo and --systemd, leave out --token-file and --data, and paste the token.',
   ]
   run.surroundings.stderr.write(`${remarks.join('\n')}\n`)
 }

@@ -1,6 +1,8 @@
 /** `user`, `grant` and `whoami`. A secret is printed once, by the command that creates it. */
 
+import { basename } from 'node:path'
 import type { Command } from 'commander'
+import { shellWord } from '../../base/shell-word.ts'
 import { parseDuration } from '../../config/units.ts'
 import {
   checkAccessKeyId,
@@ -10,8 +12,8 @@ import {
   formatPlace,
   secretLengthMin,
 } from '../../model/access/rules.ts'
-import { StoreError } from '../../model/errors.ts'
-import { checkBucketOrVolumes, quote } from '../../model/names.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { checkBucketName, checkBucketOrVolumes, quote } from '../../model/names.ts'
 import type { AddedKey, CallerIdentity, KeyOptions, UserEntry } from '../../sdk/api/access-types.ts'
 import {
   type CommonOptions,
@@ -24,6 +26,9 @@ import {
 } from '../context.ts'
 import { examples, showName, showTime, table } from '../format.ts'
 import { secretOfKey } from '../shell/profile-security.ts'
+import { type ClientFolder, createClientFolder } from './client-folder.ts'
+
+const undoMs = 5000
 
 export interface KeyFlags extends CommonOptions {
   readonly expires?: string
@@ -34,6 +39,8 @@ export interface KeyFlags extends CommonOptions {
 interface UserFlags extends KeyFlags {
   readonly policy?: readonly string[]
   readonly group?: readonly string[]
+  readonly bucket?: readonly string[]
+  readonly save?: string
   readonly key: boolean
 }
 
@@ -128,32 +135,95 @@ function showIdentity({ kind, name, mode, actions, groups, limits }: CallerIdent
   )
 }
 
-async function createUser(surroundings: Surroundings, name: string, flags: UserFlags): Promise<void> {
-  const { policy: policies, group: groups } = flags
-  if (!flags.key && (flags.import ?? flags.expires) !== undefined) {
-    throw new StoreError('USAGE', '--import and --expires describe a key: leave out --no-key')
-  }
-  const key = await keyOptionsOf(flags, surroundings)
-  const advice =
-    (policies ?? groups) ? '' : `\n${name} has no rights yet: run "holdfast grant ${name} read|write|full BUCKET".`
-  await runWithStore(surroundings, flags, async (run) => {
-    const options = { ...run.limits, ...key, policies, groups }
-    if (flags.key) return showNewKey(run, await run.store.access.users.add(name, options), key, advice)
-    await run.store.access.users.addWithoutKey(name, options)
-    run.result({ name }, `added user ${name} without a key${advice}`)
+/** Resolves to false if it exists. */
+async function ensureBucket(run: Run, bucket: string): Promise<boolean> {
+  const exists = await run.store.buckets.get(bucket, run.limits).then(Boolean, (error: unknown) => {
+    if (isStoreError(error) && error.code === 'NOT_FOUND') return false
+    throw error
   })
+  if (!exists) await run.store.buckets.create(bucket, run.limits)
+  return !exists
+}
+
+/** Resolves to the lines that describe the rights of the new user. */
+async function giveBuckets(
+  run: Run,
+  name: string,
+  { bucket: buckets = [], policy, group }: UserFlags,
+): Promise<string> {
+  if (buckets.length === 0 && (policy ?? group) === undefined)
+    return `\n${name} has no rights yet: run "holdfast grant ${name} read|write|full BUCKET".`
+  let lines = ''
+  for (const bucket of buckets) {
+    await run.store.access.grant(name, 'write', bucket, run.limits)
+    lines += `\n${name} has write access to the ${(await ensureBucket(run, bucket)) ? 'new' : 'existing'} bucket ${bucket}.`
+  }
+  return lines
+}
+
+async function addWithRights(
+  run: Run,
+  name: string,
+  flags: UserFlags,
+  key: KeyOptions,
+  folder?: ClientFolder,
+): Promise<void> {
+  const { users } = run.store.access
+  const options = { ...run.limits, ...key, policies: flags.policy, groups: flags.group }
+  const added = flags.key ? await users.add(name, options) : void (await users.addWithoutKey(name, options))
+  let rights: string
+  try {
+    rights = await giveBuckets(run, name, flags)
+    if (added !== undefined) folder?.write(added)
+  } catch (error) {
+    // Its secret was never shown. Without the user, the same command works again.
+    await users
+      .remove(name, { timeoutMs: undoMs })
+      .catch(() =>
+        warn(run.surroundings, `user ${name} may remain: run "holdfast user rm ${name}" before you try again`),
+      )
+    throw error
+  }
+  if (added === undefined) return run.result({ name }, `added user ${name} without a key${rights}`)
+  if (folder === undefined) return showNewKey(run, added, key, rights)
+  const { save: directory = '' } = flags
+  const use = `Copy that directory to the client, and run there:\n  . ${shellWord(`${basename(directory)}/env`)}`
+  run.result(
+    { name, accessKeyId: added.accessKeyId, directory, endpoint: folder.endpoint },
+    `added user ${name}${rights}\nIts key for ${folder.endpoint} is in ${showName(directory)}.\n${use}`,
+  )
+}
+
+async function createUser(surroundings: Surroundings, name: string, flags: UserFlags): Promise<void> {
+  if (!flags.key && (flags.import ?? flags.expires ?? flags.save) !== undefined) {
+    throw new StoreError('USAGE', '--save, --import and --expires describe a key: leave out --no-key')
+  }
+  for (const bucket of flags.bucket ?? []) checkBucketName(bucket)
+  const key = await keyOptionsOf(flags, surroundings)
+  const folder = flags.save === undefined ? undefined : await createClientFolder(flags.save, flags, surroundings)
+  try {
+    await runWithStore(surroundings, flags, (run) => addWithRights(run, name, flags, key, folder))
+  } finally {
+    folder?.close()
+  }
 }
 
 function addUser(program: Command, surroundings: Surroundings): void {
   const user = program.command('user').description('add, list, disable and remove users')
   withKeyOptions(withCommon(user.command('add <name>')))
     .description('add a user with one access key, and print its secret')
+    .option('--bucket <name>', 'grant write access to this bucket, and create it if needed; may be repeated', collect)
+    .option('--save <dir>', 'write the key, the endpoint and the CA into this new directory, for an S3 client')
     .option('--policy <name>', 'attach this policy, for example readwrite; may be repeated', collect)
     .option('--group <name>', 'add the user to this group; may be repeated', collect)
     .option('--no-key', 'create no access key')
     .addHelpText(
       'after',
-      examples('holdfast user add alice --policy readwrite', 'holdfast user add app --json > app.json'),
+      examples(
+        'holdfast user add app --bucket photos --save app',
+        'holdfast user add alice --policy readwrite',
+        'holdfast user add app --json > app.json',
+      ),
     )
     .action((name: string, flags: UserFlags) => createUser(surroundings, name, flags))
   for (const verb of ['disable', 'enable'] as const) {

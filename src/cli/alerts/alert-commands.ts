@@ -1,4 +1,4 @@
-/** `alert`: who hears of a failure. Secrets come from files, so that they are in no shell history or process list. */
+/** `alert`: who hears of a failure. No flag takes a secret, so that it is in no shell history or process list. */
 
 import type { Command } from 'commander'
 import { type AlertFormat, alertLimits, type AlertTargetSettings, checkedTarget } from '../../model/alerts/targets.ts'
@@ -6,7 +6,7 @@ import { errorTable, StoreError } from '../../model/errors.ts'
 import type { AlertList, AlertTest } from '../../sdk/alerts/types.ts'
 import { collect } from '../access/users.ts'
 import { type CommonOptions, ExitWith, parseTime, runWithStore, type Surroundings, withCommon } from '../context.ts'
-import { readFlagFile } from '../flag-file.ts'
+import { askSecret, readFlagFile } from '../flag-file.ts'
 import { examples, showName, showTime, table } from '../format.ts'
 
 interface AddFlags extends CommonOptions {
@@ -21,29 +21,28 @@ interface AddFlags extends CommonOptions {
   readonly replace?: boolean
 }
 
-function settingsOf({
-  urlFile,
-  format,
-  heartbeat,
-  mail,
-  smtp,
-  secretFile,
-  from,
-  targetCa,
-}: AddFlags): AlertTargetSettings {
-  if (urlFile === undefined && (mail === undefined || smtp === undefined))
-    throw new StoreError('USAGE', 'give --url-file, or --mail and --smtp')
+/** From the file of `flag`, or else from the terminal or stdin. */
+async function secretOf(surroundings: Surroundings, what: string, flag: string, file = '-'): Promise<string> {
+  if (file !== '-') return readFlagFile(flag, file).replace(/[\r\n]+$/, '')
+  const entered = (await askSecret(surroundings, `Enter ${what} (not shown): `)).replace(/\r$/, '')
+  if (entered !== '') return entered
+  throw new StoreError('USAGE', `${what} is missing: enter it at the prompt, pipe it in, or give ${flag}`)
+}
+
+async function settingsOf(flags: AddFlags, surroundings: Surroundings): Promise<AlertTargetSettings> {
+  const { urlFile, format, heartbeat, mail, smtp, secretFile, from, targetCa } = flags
+  if ((mail === undefined) !== (smtp === undefined)) throw new StoreError('USAGE', 'give both --mail and --smtp')
   if (/^https?:\/\//.test(urlFile ?? ''))
-    throw new StoreError('USAGE', '--url-file takes a file that holds the URL, because the URL may be a secret')
-  if (smtp?.includes('@') === true && secretFile === undefined)
-    throw new StoreError('USAGE', '--smtp names a user: give the password with --secret-file')
+    throw new StoreError('USAGE', '--url-file takes a file, because a URL may be a secret: leave it out for a prompt')
+  const hasUrl = urlFile !== undefined || mail === undefined
+  const hasPassword = secretFile !== undefined || smtp?.includes('@') === true
   return checkedTarget({
-    url: urlFile && readFlagFile('--url-file', urlFile).trim(),
+    url: hasUrl ? (await secretOf(surroundings, "the target's URL", '--url-file', urlFile)).trim() : undefined,
     format,
     heartbeatMs: heartbeat && parseTime(heartbeat, '--heartbeat'),
     mail: mail?.flatMap((list) => list.split(',')).map((address) => address.trim()),
     smtp,
-    password: secretFile && readFlagFile('--secret-file', secretFile).replace(/[\r\n]+$/, ''),
+    password: hasPassword ? await secretOf(surroundings, 'the mail password', '--secret-file', secretFile) : undefined,
     from,
     ca: targetCa && readFlagFile('--target-ca', targetCa),
   })
@@ -78,9 +77,9 @@ function addAddCommand(alert: Command, surroundings: Surroundings): void {
     .description('send a test to a mail address, a URL or a heartbeat monitor, and save it')
     .option('--mail <address,...>', 'recipients of mail', collect)
     .option('--smtp <url>', 'mail server: smtps://USER@HOST[:PORT], or smtp:// for STARTTLS')
-    .option('--secret-file <file>', 'password of the mail user')
+    .option('--secret-file <file>', 'password of the mail user (default: a prompt, or stdin)')
     .option('--from <address>', 'sender (default: the mail user, or the first recipient)')
-    .option('--url-file <file>', 'file with the URL that receives a POST')
+    .option('--url-file <file>', 'file with the URL that receives a POST (default: a prompt, or stdin)')
     .option('--format <format>', 'json, slack or text (default: json)')
     .option('--heartbeat <time>', 'send no messages, but call the URL this often while nothing is critical')
     .option('--target-ca <file>', "CA of the receiver's or mail server's certificate (default: the public CAs)")
@@ -88,13 +87,13 @@ function addAddCommand(alert: Command, surroundings: Surroundings): void {
     .addHelpText(
       'after',
       examples(
-        'holdfast alert add ops --mail ops@example.com --smtp smtps://holdfast@mail.example.com --secret-file smtp.secret',
-        'holdfast alert add chat --url-file chat.url --format slack',
+        'holdfast alert add ops --mail ops@example.com --smtp smtps://holdfast@mail.example.com',
+        'holdfast alert add chat --format slack',
         'holdfast alert add pulse --url-file pulse.url --heartbeat 1m',
       ),
     )
-    .action((name: string, flags: AddFlags) => {
-      const settings = settingsOf(flags)
+    .action(async (name: string, flags: AddFlags) => {
+      const settings = await settingsOf(flags, surroundings)
       return runWithStore(surroundings, flags, async (run) => {
         const tests = await run.store.admin.alerts.add(name, settings, { ...run.limits, replace: flags.replace })
         run.result({ name, tests }, `${showTests(tests)}\nsaved alert target ${name}: check that the test has arrived`)

@@ -18,14 +18,13 @@ import { readSmallFile } from '../../config/small-file.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { environmentOf, type Surroundings } from '../context.ts'
+import { askSecret } from '../flag-file.ts'
 
 export interface ProfileSecurityFlags extends SecurityFlags {
   readonly accessKey?: string
 }
 
 const pemStart = '-----BEGIN'
-/** Longer than any valid secret. */
-const lineMax = 2048
 
 /** A file is stored by its absolute path, so that the profile follows a renewal. */
 function storable(source: string, name: string): string {
@@ -38,19 +37,8 @@ function storable(source: string, name: string): string {
   }
 }
 
-async function firstLine(input: Surroundings['stdin']): Promise<string> {
-  const decoder = new TextDecoder()
-  let text = ''
-  for await (const piece of input) {
-    text += decoder.decode(Buffer.from(piece), { stream: true })
-    if (text.includes('\n') || text.length > lineMax) break
-  }
-  return text.split('\n', 1)[0] ?? ''
-}
-
-/** Reads a secret from the terminal without showing it, or else from the first line of stdin. */
-export function secretOfKey({ promptSecret, stdin }: Surroundings): Promise<string> {
-  return promptSecret?.('Secret key: ') ?? firstLine(stdin)
+export function secretOfKey(surroundings: Surroundings): Promise<string> {
+  return askSecret(surroundings, 'Secret key: ')
 }
 
 async function credentialsOf(id: string, surroundings: Surroundings): Promise<Credentials> {

@@ -28,7 +28,11 @@ const archiveOptions: readonly ConfigOption[] = [
 const startOptions: readonly ConfigOption[] = [
   flag('init', 'create a cluster, unless this machine already belongs to one'),
   text('join', 'HOST', 'join the cluster of this machine, unless this one already belongs to a cluster'),
-  file('token-file', 'file with the token for --join (or set HOLDFAST_TOKEN to the token)'),
+  {
+    ...flag('systemd', 'as root: prepare the directories, run the server under systemd, and exit when it is ready'),
+    flagOnly: true,
+  },
+  file('token-file', 'file with the token for --join (or set HOLDFAST_TOKEN to the token); --systemd asks for it'),
   {
     ...flag(
       'restore',
@@ -53,7 +57,7 @@ const startOptions: readonly ConfigOption[] = [
   },
   ...archiveOptions,
   file('master-key-file', 'the master key for --restore, if the data directory has lost it; for --init, a key to use'),
-  text('data', 'DIR', 'directory for the metadata, keys and logs', './.holdfast'),
+  text('data', 'DIR', 'directory for the metadata, keys and logs; with --systemd, /var/lib/holdfast', './.holdfast'),
   text('empty-disk', 'refuse|accept', 'accept takes an empty directory as the replacement of a lost disk', 'refuse'),
   duration(
     'certificate-lifetime',

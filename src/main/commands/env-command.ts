@@ -44,6 +44,10 @@ async function clientVariables(dir: string, isLocal = false): Promise<Record<str
   }
 }
 
+export function variablesOf(flags: EnvFlags): Promise<Record<string, string>> {
+  return clientVariables(clientDirectory(flags, process.env) ?? clusterDirDefault, flags.local)
+}
+
 function shellLines(variables: Readonly<Record<string, string>>): string {
   const exports = Object.entries(variables).map(([name, value]) => `export ${name}=${quoted([value])}`)
   // A client would send the token of an earlier temporary key with this key, and be refused.
@@ -62,7 +66,7 @@ export function addEnvCommand(program: Command, { stdout }: Surroundings): void 
     .option('--json', 'print one JSON document on stdout')
     .addHelpText('after', examples('holdfast env', 'holdfast env --dir /var/lib/holdfast --json'))
     .action(async (flags: EnvFlags) => {
-      const variables = await clientVariables(clientDirectory(flags, process.env) ?? clusterDirDefault, flags.local)
+      const variables = await variablesOf(flags)
       stdout.write(`${flags.json === true ? JSON.stringify(variables) : shellLines(variables)}\n`)
     })
 }

@@ -63,6 +63,10 @@ function directoryOfProcess(proc: string): string | undefined {
   return fromCwd(given || configured || clusterDirDefault)
 }
 
+export function isServerProcess(pid: number): boolean {
+  return textOf(`/proc/${pid}/cmdline`).split('\0').includes('server')
+}
+
 /** The servers that these users run. A command line is only a hint, which the directory must confirm. */
 export function runningServers(users: ReadonlySet<number>): { readonly pid: number; readonly dir: string }[] {
   return namesIn('/proc').flatMap((name) => {

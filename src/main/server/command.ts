@@ -4,11 +4,17 @@ import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
 import { examples } from '../../cli/format.ts'
 import { serverOptions } from '../../config/options/server.ts'
+import { switchOf } from '../../config/values.ts'
 import { declareService, type Service } from '../service/command.ts'
 
-const serverService: Service = {
-  options: serverOptions,
-  run: async (start) => (await import('./run.ts')).runServer(start),
+function serverService(surroundings: Surroundings): Service {
+  return {
+    options: serverOptions,
+    run: async (start) =>
+      switchOf(start.values, 'systemd')
+        ? (await import('./systemd/command.ts')).runUnderSystemd(start, surroundings)
+        : (await import('./run.ts')).runServer(start),
+  }
 }
 
 const presetHelp = `
@@ -20,13 +26,13 @@ export function addServerCommand(program: Command, surroundings: Surroundings): 
   const command = program
     .command('server')
     .description('run one machine of a secure cluster: its disks, S3, the console and, if chosen, a meta node')
-  declareService(command, serverService, surroundings)
+  declareService(command, serverService(surroundings), surroundings)
     .addHelpText('after', presetHelp)
     .addHelpText(
       'after',
       examples(
-        'holdfast server --init --data /var/lib/holdfast --disk /disks/a /disks/b',
-        'holdfast server --join 10.0.0.1 --token-file token --data /var/lib/holdfast --disk /disks/a /disks/b',
+        'holdfast server --init --systemd --disk /disks/a /disks/b',
+        'holdfast server --join 10.0.0.1 --systemd --disk /disks/a /disks/b',
         'holdfast server --init --single --s3-tls off',
         'holdfast server --restore --from https://s3.example/vault --master-key-file master.key --disk /disks/a',
       ),

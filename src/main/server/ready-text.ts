@@ -17,6 +17,8 @@ export interface ReadyFacts {
   readonly replicas: number | undefined
   /** The token that this start has written. */
   readonly tokenFile: string | undefined
+  /** `holdfast server --systemd` prints its own next steps. */
+  readonly isSetup?: boolean
 }
 
 function joinLines({ settings, addresses }: Layout, { cluster, tokenFile }: ReadyFacts): string[] {
@@ -62,7 +64,7 @@ export function readyText(layout: Layout, facts: ReadyFacts): string {
     ['CA', security?.ca],
     ['S3 key', hasKeys ? `under "s3" in ${clusterFilePath(dir)}` : undefined],
     ['admin key', hasKeys ? security?.adminKey : undefined],
-    ['status', `${typedCommand()} status --dir ${shellWord(dir)}`],
+    ['status', facts.isSetup ? 'sudo holdfast status' : `${typedCommand()} status --dir ${shellWord(dir)}`],
   ]
   const copies =
     replicas === 1 ? 'one copy of each object, so a failed disk loses data' : `${replicas} copies of each object`
@@ -73,6 +75,6 @@ export function readyText(layout: Layout, facts: ReadyFacts): string {
     ...(replicas < copiesDefault
       ? [`The cluster stores ${copies}. It rises to ${copiesDefault} as disks are added.`]
       : []),
-    ...joinLines(layout, facts),
+    ...(facts.isSetup ? [] : joinLines(layout, facts)),
   ].join('\n')
 }

@@ -38,6 +38,8 @@ import { composeFollower } from './setup/follower.ts'
 import { initCluster, tokenPath } from './setup/init.ts'
 import { joinCluster, setupOf } from './setup/join.ts'
 import { RestoreRequest } from './setup/restore-pause.ts'
+import { askSetup, type SetupLink } from './systemd/setup-socket.ts'
+import { startAsAsked } from './systemd/unit-start.ts'
 
 async function enroll(checked: CheckedStart, member: MetaMember, signal: AbortSignal): Promise<Enrollment> {
   if (checked.action === 'restart' && checked.before !== undefined) return checked.before
@@ -79,8 +81,9 @@ async function serve(
   const tokenFile = checked.action === 'init' && existsSync(tokenPath(dir)) ? tokenPath(dir) : undefined
   const { gateway, storage } = checked.counts
   const counts = { gateway, storage: assignedCount(storage, storageIds.length, checked.getsNodes) }
+  const isSetup = switchOf(start.values, 'systemd')
   const onReady: MachineStart['onReady'] = (cluster, replicas) =>
-    start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile, counts }))
+    start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile, counts, isSetup }))
   try {
     const machine = composeMachine({
       ...context,
@@ -104,7 +107,11 @@ async function serve(
   }
 }
 
+/** Set if `holdfast server --systemd` has started this process. */
+let setup: SetupLink | undefined
+
 function print(line: string): void {
+  setup?.report({ kind: 'line', text: line })
   process.stderr.write(`holdfast: ${line}\n`)
 }
 
@@ -160,15 +167,14 @@ async function restore(start: Start, environment: NodeJS.ProcessEnv, stopping: A
   return (await import('./archive-restore/command.ts')).restoreFromArchive(start, environment, runNodes, stopping)
 }
 
-/** Resolves when the machine has stopped, or when a restore has finished. */
-export async function runServer(start: Start): Promise<void> {
+async function run(start: Start): Promise<void> {
   // Scripts that were written for `holdfast up` send this to the pid in cluster.json.
   process.on(reviveSignal, () => undefined)
   const stopping = new AbortController()
   const stop = (): void => stopping.abort()
   start.stopped.then(stop, stop)
   const { values } = start
-  const environment = takeEnvironment()
+  const environment = { ...takeEnvironment(), ...setup?.request.variables }
   await sizeThreadPool(values, Boolean(environment[tokenVariable]))
   checkRestoreFlags(values)
   if (switchOf(values, 'restore')) return restore(start, environment, stopping.signal)
@@ -197,10 +203,22 @@ export async function runServer(start: Start): Promise<void> {
   } catch (error) {
     await alerter.fail(
       asStoreError(error, 'run the server'),
-      process.stderr.isTTY === true && !wasReady,
+      (process.stderr.isTTY === true || setup !== undefined) && !wasReady,
       stopping.signal,
     )
     throw error
   }
   await alerter.stop()
+}
+
+/** Resolves when the machine has stopped, or when a restore has finished. */
+export async function runServer(start: Start): Promise<void> {
+  if (!switchOf(start.values, 'restore')) setup = await askSetup(directoryOf(start.values))
+  try {
+    await run(setup === undefined ? start : startAsAsked(start, setup))
+  } catch (error) {
+    const { code, message } = asStoreError(error, 'run the server')
+    setup?.report({ kind: 'failed', code, message })
+    throw error
+  }
 }

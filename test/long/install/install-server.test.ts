@@ -1,15 +1,15 @@
-/** Follows docs/operating/server.md on three machines, from the first start to a replacement and a restore. */
+/** Follows docs/operating/server.md on three machines with the npm package, from the first start to a replacement and a restore. */
 
 import { expect } from 'chai'
-import type { Program } from '../../support/endpoint/network.ts'
 import { type Block, Guide } from '../../support/guides/guide.ts'
-import type { Host } from '../../support/guides/host.ts'
 import { Site, siteRequirements } from '../../support/guides/site.ts'
 import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { quickDrill } from '../../support/server/drills.ts'
 
 const notRun = {
+  'apt install': 'long/package/ten-commands.test.ts runs it, and also the address and the alert',
+  '--data /srv/holdfast': 'systemd-setup.test.ts runs it, and adopts that server',
   'docker compose': 'needs Docker; server-container.test.ts runs the file',
   'holdfast cert import': 'move-guide.test.ts runs it on the cluster of the install guide',
   'systemctl disable': 'the same',
@@ -22,8 +22,7 @@ const holdfast = (command: string): string => `sudo holdfast ${command} --dir ${
 requires(...siteRequirements()).describe('the guide to holdfast server, on three machines', () => {
   let site: Site
   let guide: Guide
-  /** The blocks that a further machine needs too. */
-  let blocks: Record<'prepare' | 'join' | 'unit', Block>
+  let join: Block
 
   before(async () => {
     guide = new Guide('server', notRun)
@@ -33,43 +32,27 @@ requires(...siteRequirements()).describe('the guide to holdfast server, on three
 
   const untilHealthy = (): Promise<unknown> => site.untilHealthy(site.machine(1), holdfast('status'))
   const s3 = (number: number, command: string): Promise<string> =>
-    site.machine(1).run(`aws --endpoint-url https://10.0.0.${number}:7480 s3 ${command}`)
+    site.own.run(`aws --endpoint-url https://10.0.0.${number}:7480 s3 ${command}`)
 
   async function expectObject(number: number): Promise<void> {
-    expect(await s3(number, 'cp s3://photos/first -')).to.include('BEGIN CERTIFICATE')
+    expect(await s3(number, 'cp s3://photos/first -')).to.include('hello')
   }
 
-  /** The guide asks for this copy in words. */
-  async function join(host: Host, token: string): Promise<Program> {
-    await host.run(`sudo -u holdfast sh -c 'umask 077; cat > ${data}/join-token'`, token)
-    return await site.serve(host, blocks.join.code)
-  }
-
-  async function handToSystemd(host: Host, terminal: Program): Promise<void> {
-    await site.interrupt(terminal)
-    await host.run(blocks.unit.code)
-    await site.untilProbe('readyz', [`${host.address}:8480`])
-  }
-
-  it('makes a cluster with three commands, and hands each machine to systemd', async () => {
-    const [prepare, init, joinBlock, unit] = ['useradd', '--init', '--join', 'systemctl enable'].map((part) =>
-      guide.next(part),
-    ) as [Block, Block, Block, Block]
-    blocks = { prepare, join: joinBlock, unit }
-    await site.run({ machines: 'each', ...prepare })
-    const first = await site.serve(site.machine(1), init.code)
-    const printed = /^ +(holdfast server --join .*)/m.exec(first.output)?.[1]
-    expect(joinBlock.code).to.include(printed)
-    const token = await site.machine(1).run(`sudo cat ${data}/join-token`)
-    const terminals = [first, ...(await Promise.all([2, 3].map((number) => join(site.machine(number), token))))]
-    await untilHealthy()
-    for (const [at, terminal] of terminals.entries()) await handToSystemd(site.machine(at + 1), terminal)
+  it('makes a cluster under systemd with three commands', async () => {
+    const printed = await site.run(guide.next('--init'))
+    join = guide.next('--join')
+    expect(join.code).to.include(/^ +(sudo holdfast server --join .*)/m.exec(printed)?.[1])
+    await site.run(join, await site.machine(1).run('sudo holdfast token create'))
     await untilHealthy()
   })
 
   it('serves S3 on every machine to a client that trusts the CA', async () => {
-    expect(await site.run({ machines: [1], ...guide.next('master-key export') })).to.match(/can lose.* machine/)
-    await site.run({ machines: [1], ...guide.next('s3 mb') })
+    const [, , user, , key] = guide.next('master-key export').code.split('\n')
+    expect(await site.machine(1).run(`${user}; ${key} > master.key; sudo holdfast status`)).to.match(
+      /can lose.* machine/,
+    )
+    await site.run(guide.next('scp'))
+    await site.run(guide.next('s3 cp'))
     await Promise.all([1, 2, 3].map(expectObject))
     for (const number of [2, 3]) expect(await site.machine(number).run(holdfast('machine ls'))).to.include('machine1')
   })
@@ -85,7 +68,7 @@ requires(...siteRequirements()).describe('the guide to holdfast server, on three
 
   it('offers live drills in a console that other machines reach', async () => {
     const origin = 'https://10.0.0.2:7490'
-    const curl = `curl -sS --fail-with-body --cacert ca.pem -b jar -c jar -H 'origin: ${origin}' -H 'content-type: application/json'`
+    const curl = `curl -sS --fail-with-body --cacert app/ca.pem -b jar -c jar -H 'origin: ${origin}' -H 'content-type: application/json'`
     const host = site.machine(1)
     await host.run(`sudo cat ${data}/security/admin-key.json | ${curl} -d @- ${origin}/api/login`)
     expect(await host.run(`${curl} ${origin}/api/drill`)).to.include('"scenarios":[]')
@@ -100,8 +83,7 @@ requires(...siteRequirements()).describe('the guide to holdfast server, on three
     )
     await site.machine(1).run(holdfast('machine remove machine3'))
     const spare = await site.add(4, disks)
-    await spare.run(blocks.prepare.code)
-    await handToSystemd(spare, await join(spare, await site.machine(1).run('cat token')))
+    await spare.run(join.code, await site.machine(1).run('cat token'))
     await untilHealthy()
     await expectObject(4)
   })

@@ -24,7 +24,7 @@ requires(...siteRequirements()).describe('the guide to moving from separate proc
     for (const number of [1, 2, 3]) {
       await site.own.run(`scp token 10.0.0.${number}:`)
       const { code } = filled(move, { s1: `s${number}`, '10.0.0.2': `10.0.0.${(number % 3) + 1}` })
-      await site.serve(site.machine(number), code)
+      await site.machine(number).run(code)
       await site.untilHealthy(site.own, 'holdfast status')
       await site.own.run('holdfast get photos/kept - | cmp - kept')
     }

@@ -22,7 +22,7 @@ const sudo = `#!/bin/sh
 user=root
 if [ "$1" = -u ]; then user=$2; shift 2; fi
 exec setpriv --reuid="$user" --regid="$user" --init-groups --inh-caps=-all \\
-  env -i PATH=${systemPath} HOLDFAST_CORES=2 HOME="$(getent passwd "$user" | cut -d: -f6)" npm_config_prefix=/usr/local "$@"
+  env -i SUDO_UID=$(id -u) SUDO_GID=$(id -g) PATH=${systemPath} HOLDFAST_CORES=2 HOME="$(getent passwd "$user" | cut -d: -f6)" npm_config_prefix=/usr/local "$@"
 `
 
 function ancestorsOf(path: string): string[] {

@@ -162,7 +162,7 @@ export class Site {
     if (program === 'ssh') return await this.#find(({ address }) => address === first).attempt(rest.join(' '))
     if (program === 'scp') await this.#copy(from, cwd, args)
     else if (!isRoot) throw new Error(`${program} needs sudo`)
-    else if (program === 'systemctl') await units?.systemctl(args)
+    else if (program === 'systemctl') stdout = (await units?.systemctl(args)) ?? ''
     else stdout = units?.journal(args[args.indexOf('-u') + 1]) ?? ''
     return { code: 0, stdout, stderr: '' }
   }

@@ -133,15 +133,19 @@ export class Units {
     await program.ended
   }
 
-  /** Throws for what the guides do not need. */
-  async systemctl(args: readonly string[]): Promise<void> {
+  /** Resolves to the output. Throws for what the guides do not need. */
+  async systemctl(args: readonly string[]): Promise<string> {
     const flags = args.filter((word) => word.startsWith('-'))
     const [verb = '', ...names] = args
       .filter((word) => !word.startsWith('-'))
       .map((word) => word.replace(/\.service$/, ''))
     const now = flags.includes('--now')
     const signal = flags.find((flag) => flag.startsWith('--signal='))?.slice('--signal='.length) ?? 'SIGTERM'
-    if (!/^(daemon-reload|enable|disable|start|stop|restart|kill)$/.test(verb))
+    if (verb === 'show' && flags.includes('--property=MainPID')) {
+      const program = this.#units.get(names[0] ?? '')?.runs.at(-1)
+      return `${program?.isRunning === true ? program.child.pid : 0}\n`
+    }
+    if (!/^(daemon-reload|reenable|enable|disable|start|stop|restart|kill)$/.test(verb))
       throw new Error(`no stand-in for ${verb}`)
     for (const name of names) {
       this.#settings(name)
@@ -153,6 +157,7 @@ export class Units {
       if (verb === 'stop' || verb === 'restart' || (verb === 'disable' && now)) await this.#stop(name)
       if (verb === 'start' || verb === 'restart' || (verb === 'enable' && now)) this.#start(name)
     }
+    return ''
   }
 
   /** The end of the output of each run of one unit, or of all. */

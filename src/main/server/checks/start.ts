@@ -90,7 +90,8 @@ function portWaitMs(dir: string, state: SavedState): number {
   return wasKilled ? orphansMs : 0
 }
 
-async function checkSameCluster(
+/** Throws WRONG_CLUSTER if a machine that has joined is given a token of another cluster. */
+export async function checkSameCluster(
   { dir, join, tokenFile }: ServerSettings,
   environment: NodeJS.ProcessEnv,
 ): Promise<void> {

@@ -4,6 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { type Command, Help, type Option } from 'commander'
 import { createProgram } from '../src/cli/cli.ts'
+import { withCommon } from '../src/cli/context.ts'
+import { synonyms } from '../src/cli/help/aliases.ts'
 import { serverOptions } from '../src/config/options/server.ts'
 import { type ConfigOption, metaOptions, storageOptions } from '../src/config/options.ts'
 import { alertPolicies, type AlertPolicy } from '../src/model/alerts/code-policy.ts'
@@ -84,36 +86,43 @@ const sharedFlags = (entries: readonly Entry[], shared: readonly Entry[]): strin
   entries.filter((entry) => has(shared, entry)).map(({ flag }) => code(flag))
 
 function entriesOf(command: Command): Entry[] {
-  if (nodeCommands.includes(pathOf(command))) return []
   const line = (option: Option): string => `- ${code(option.flags)}: ${escaped(help.optionDescription(option))}`
   return command.options
     .filter(({ hidden }) => !hidden)
     .map((option) => ({ flag: option.long ?? '', line: line(option) }))
 }
 
-/** A list item with the command, and below it the arguments and options that are not explained elsewhere. */
-function commandItem(command: Command, common: readonly Entry[], shared: readonly Entry[]): string[] {
+/** The examples that `--help` prints. */
+function examplesOf(command: Command): string[] {
+  let text = ''
+  command.configureOutput({ writeOut: (piece) => void (text += piece) }).outputHelp()
+  const lines = /^Examples:\n((?: {2}.*\n)+)/m.exec(text)?.[1]
+  return lines === undefined ? [] : [`\`\`\`sh\n${lines.replace(/^ {2}/gm, '')}\`\`\``]
+}
+
+const linkTo = (command: Command): string => `[${command.name()}](#${pathOf(command).replaceAll(' ', '-')})`
+
+function commandSection(command: Command, common: readonly Entry[]): string[] {
   const path = pathOf(command)
-  const taken = command.registeredArguments.map((argument) => {
-    const name = argument.name() + (argument.variadic ? '...' : '')
-    return argument.required ? `<${name}>` : `[${name}]`
-  })
-  const usage = code([path, ...taken].join(' '))
-  const aliases = command.aliases().map((alias) => ` (alias ${code(alias)})`)
-  const about = `${aliases.join('')}: ${escaped(command.description())}`
-  if (nodeCommands.includes(path)) return [`- ${usage} ‡${about}`]
   const all = entriesOf(command)
-  // A command that only groups subcommands needs no item.
-  if (command.commands.length > 0 && all.length === 0 && taken.length === 0) return []
   const isClient = without(common, all).length === 0
-  const own = isClient ? without(all, common) : all
-  const flags = sharedFlags(own, shared)
-  const details = command.registeredArguments
-    .filter(({ description }) => description !== '')
-    .map((argument) => `- ${code(argument.name())}: ${escaped(help.argumentDescription(argument))}`)
-  details.push(...linesOf(without(own, shared)))
-  const item = `- ${usage}${isClient ? '' : ' †'}${about}${flags.length > 0 ? `. Takes ${flags.join(', ')}` : ''}`
-  return [item, ...details.map((line) => `  ${line}`)]
+  const below = subcommands(command)
+  const taken = command.usage().replace(/\[(options|command)\] ?/g, '')
+  const about = [
+    `${code(`${path} ${taken}`.trim())}: ${escaped(command.description())}.`,
+    ...command.aliases().map((alias) => `Alias: ${code(alias)}.`),
+    ...(below.length > 0 ? [`Subcommands: ${below.map(linkTo).join(', ')}.`] : []),
+    ...(nodeCommands.includes(path) ? ['[Configuration](configuration.md) has the ranges and the variables.'] : []),
+  ]
+  const items = [
+    ...command.registeredArguments
+      .filter(({ description }) => description !== '')
+      .map((argument) => `- ${code(argument.name())}: ${escaped(help.argumentDescription(argument))}`),
+    ...linesOf(isClient ? without(all, common) : all),
+    ...(isClient ? ['- The [common options](#common-options)'] : []),
+  ]
+  const heading = `${command.parent === program ? '###' : '####'} ${path}`
+  return [heading, about.join(' '), items.join('\n'), ...examplesOf(command)].filter(Boolean)
 }
 
 function exitCodes(): string {
@@ -124,25 +133,25 @@ function exitCodes(): string {
 
 function cliPage(): string {
   const top = subcommands(program)
-  const all = top.flatMap(withSubcommands).map(entriesOf)
-  const shared = sharedEntries(all)
-  const common = shared.filter((entry) => all.filter((entries) => has(entries, entry)).length > all.length / 2)
-  const groups = [...new Set(top.map((command) => command.helpGroup()))]
+  const common = entriesOf(withCommon(program.createCommand()))
+  const groups = [...new Set(top.map((command) => command.helpGroup()))].map((heading) => ({
+    title: heading.replace(/:$/, ''),
+    commands: top.filter((command) => command.helpGroup() === heading),
+  }))
+  const pairs = synonyms.map((words) => words.map(code).join(' and ')).join(', ')
   return page('Command line', 'the command definitions in src/cli and src/main', [
-    '`holdfast COMMAND --help` prints the same options, often with examples. `holdfast --version` prints the version.',
+    '`holdfast COMMAND --help` prints the same options. `holdfast --version` prints the version.',
+    `These words mean the same in every command: ${pairs}.`,
+    table(
+      ['Task', 'Commands'],
+      groups.map(({ title, commands }) => [title, commands.map(linkTo).join(', ')]),
+    ),
     '## Common options',
-    'Every command takes these, unless it is marked. †: only the options named with it. ‡: see [configuration](configuration.md).',
+    'The commands that call a cluster take these.',
     linesOf(common).join('\n'),
-    '## Shared options',
-    'These options mean the same in every command that names them after "Takes".',
-    linesOf(without(shared, common)).join('\n'),
-    ...groups.flatMap((group) => [
-      `## ${group.replace(/:$/, '')}`,
-      top
-        .filter((command) => command.helpGroup() === group)
-        .flatMap(withSubcommands)
-        .flatMap((command) => commandItem(command, common, shared))
-        .join('\n'),
+    ...groups.flatMap(({ title, commands }) => [
+      `## ${title}`,
+      ...commands.flatMap(withSubcommands).flatMap((command) => commandSection(command, common)),
     ]),
     '## Errors and exit codes',
     'A command exits with 0 on success, 130 after SIGINT and 143 after SIGTERM.',

@@ -10,8 +10,10 @@ import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import { environmentOf, reportError, type Surroundings, warn } from './context.ts'
 import { measureTablesWith } from './format.ts'
+import { addAliases } from './help/aliases.ts'
 import { groupCommands } from './help/groups.ts'
 import { subcommandOf } from './help/help-command.ts'
+import { formatHelp } from './help/layout.ts'
 import { withHelpCommands } from './help/topics.ts'
 import { isObjectCommand } from './object-commands.ts'
 import { answerCompletion, completionRequest } from './shell/completion-command.ts'
@@ -99,6 +101,7 @@ export async function createProgram(surroundings: Surroundings, options: CliOpti
     // Options after a command's name belong to that command, also for subcommands ("meta recover --data").
     .enablePositionalOptions()
     .exitOverride()
+    .configureHelp({ formatHelp })
     .configureOutput({
       writeOut: (text) => {
         surroundings.stdout.write(text)
@@ -109,17 +112,17 @@ export async function createProgram(surroundings: Surroundings, options: CliOpti
       // `reportError` prints the error instead, as one line.
       outputError: () => undefined,
     })
-  if (!isObjectCommand(first) && (await options.addAlone?.(program, first)) === true) return program
+  if (!isObjectCommand(first) && (await options.addAlone?.(program, first)) === true) return addAliases(program)
   const { addObjectCommands } = await import('./data/objects.ts')
   const { addSyncCommand } = await import('./data/sync.ts')
   addObjectCommands(program, surroundings)
   addSyncCommand(program, surroundings)
-  if (isObjectCommand(first)) return program
+  if (isObjectCommand(first)) return addAliases(program)
   const { addOtherCommands } = await import('./other-commands.ts')
   addOtherCommands(program, surroundings)
   await options.extend?.(program)
   groupCommands(program)
-  return program
+  return addAliases(program)
 }
 
 /** Runs `args` (without node and script); resolves to the exit code and never rejects. */

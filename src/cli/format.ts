@@ -73,7 +73,27 @@ export function table(
   return lines.join('\n')
 }
 
+export const helpColumns = 80
+
+/** Joins words into lines of at most `width` characters. A longer word has its own line. */
+export function wrapped(words: readonly string[], width: number): string[] {
+  const lines: string[] = []
+  for (const word of words) {
+    const fits = (lines.at(-1)?.length ?? width) + word.length < width
+    lines.push(fits ? `${lines.pop()} ${word}` : word)
+  }
+  return lines
+}
+
+/** A long line is continued as in a shell, and can be pasted. A flag stays with its value. */
+function exampleLines(line: string): string {
+  if (line.length <= helpColumns - 2) return `  ${line}`
+  const [command = '', comment] = line.split(/ +(?=# )/)
+  const words = command.match(/(?:--[\w-]+ (?!-))?(?:'[^']*'|"[^"]*"|\S)+/g) ?? []
+  return `${comment === undefined ? '' : `  ${comment}\n`}  ${wrapped(words, helpColumns - 6).join(' \\\n    ')}`
+}
+
 /** Command lines to show below a help text. */
 export function examples(...lines: readonly string[]): string {
-  return `\nExamples:\n${lines.map((line) => `  ${line}`).join('\n')}`
+  return `\nExamples:\n${lines.map(exampleLines).join('\n')}`
 }

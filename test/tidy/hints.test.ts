@@ -13,6 +13,8 @@ import { separateOnly } from '../support/hints/server-advice.ts'
 const foreignFlags: Readonly<Record<string, string>> = {
   'src/drills/schedule.ts': '--now',
   'src/main/drill/fault-injectors.ts': '--quiet --file --detach',
+  'src/main/server/systemd/':
+    '--now --property --value --output --lines --since --gid --user-group --system --home-dir --shell',
   'src/main/report/host.ts': '--unit --lines --output --no-pager --quiet',
   'src/main/node/node-settings.ts': '--max-semi-space-size --initial-old-space-size --no-memory-reducer',
   'src/main/launch/v8-flags.ts':
@@ -88,7 +90,7 @@ describe('commands in messages, pages and deployment files', function () {
     const hole = (code: string): string => `\${${code}}`
     for (const [path, text, problem] of [
       ['a.ts', `f('make one with "holdfast cert issue --role gateway"')`, "unknown option '--role'"],
-      ['a.ts', `f('see "holdfast meta ' + 'list"')`, "unknown command 'list'"],
+      ['a.ts', `f('see "holdfast meta ' + 'all"')`, "unknown command 'all'"],
       ['a.ts', `f(\`run "${hole('typedCommand()')} upgrade ${hole('x')} --now"\`)`, "unknown option '--now'"],
       ['a.ts', `f(\`${hole(`x ? 'or "fsck --quick"' : ''`)}\`)`, "unknown option '--quick'"],
       ['a.ts', `f('Next: holdfast help certificates/none')`, 'no such help topic'],

@@ -117,7 +117,6 @@ export function addMachineCommands(program: Command, surroundings: Surroundings)
     'announce a stop: its data is not re-replicated, no meta member is replaced, and leadership moves away',
     'holdfast machine maintain b --for 2h',
   )
-    .alias('maintenance')
     .option('--for <time>', 'end maintenance automatically after this time (default: 30m, at most 168h)')
     .option('--yes', 'proceed even if data, puts or the quorum would not survive a stop of the machine')
     .action((name: string, flags: MachineFlags) =>

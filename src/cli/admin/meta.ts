@@ -142,8 +142,8 @@ export function addMetaCommands(program: Command, surroundings: Surroundings): v
     .addHelpText(
       'after',
       examples(
-        'holdfast meta --id m4 --listen 10.0.0.4:7400 --data /var/lib/holdfast/meta \\\n      --peers m1=10.0.0.1:7400,m2=10.0.0.2:7400,m3=10.0.0.3:7400,m4=10.0.0.4:7400   # on the new machine',
-        'holdfast meta add m4=10.0.0.4:7400',
+        'holdfast meta --id m4 --listen host4:7400 --data /var/lib/holdfast/meta --peers m1=host1:7400,m2=host2:7400,m3=host3:7400,m4=host4:7400   # on the new machine',
+        'holdfast meta add m4=host4:7400',
       ),
     )
     .action((text: string, flags: CommonOptions) => runWithStore(surroundings, flags, (run) => addMember(run, text)))

@@ -121,7 +121,7 @@ export function addAlertCommands(program: Command, surroundings: Surroundings): 
         if (tests.some(({ error }) => error !== '')) throw new ExitWith(errorTable.CONDITION_FAILED.exit)
       }),
     )
-  withCommon(alert.command('rm <name>').alias('remove'))
+  withCommon(alert.command('rm <name>'))
     .description('remove an alert target')
     .action((name: string, flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {

@@ -321,9 +321,10 @@ function addPutAndGet(program: Command, surroundings: Surroundings): void {
 }
 
 const placesHelp = `
-A local path begins with "/", "./" or "../". Without -r, a name that has no "/" is a local file too. Everything else is
-bucket/name, or holdfast://host:port/bucket/name in another cluster. A destination that ends with "/" is a directory.
-`
+A local path begins with "/", "./" or "../". Without -r, a name that has no "/"
+is a local file too. Everything else is bucket/name, or
+holdfast://host:port/bucket/name in another cluster. A destination that ends
+with "/" is a directory.`
 
 export function addCopyCommands(program: Command, surroundings: Surroundings): void {
   addPutAndGet(program, surroundings)

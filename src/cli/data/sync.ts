@@ -134,13 +134,12 @@ export function addSyncCommand(program: Command, surroundings: Surroundings): vo
     .addHelpText(
       'after',
       `
-Each side is bucket/prefix, holdfast://host:port[,host:port]/bucket/prefix in another cluster, or a directory, which
-begins with "/" or ".".
-${examples(
-  'holdfast sync ./photos photos/2026',
-  'holdfast sync photos/2026 /mnt/copy --delete --dry-run',
-  'holdfast sync photos holdfast://10.1.0.1:7400,10.1.0.2:7400/photos',
-)}`,
+Each side is bucket/prefix, holdfast://host:port[,host:port]/bucket/prefix in
+another cluster, or a directory, which begins with "/" or ".". ${examples(
+        'holdfast sync ./photos photos/2026',
+        'holdfast sync photos/2026 /mnt/copy --delete --dry-run',
+        'holdfast sync photos holdfast://10.1.0.1:7400,10.1.0.2:7400/photos',
+      )}`,
     )
     .action((source: string, destination: string, flags: SyncFlags) =>
       runSync(surroundings, source, destination, flags),

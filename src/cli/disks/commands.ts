@@ -55,9 +55,10 @@ export function addDiskCommands(program: Command, surroundings: Surroundings): v
     .option('--with <path>', 'where the new drive is mounted (default: the path of the old one)')
     .option(...shared)
     .option('--yes', 'give up the chunks whose only copy is on a disk that does not work')
-  add('remove', 'go on without a disk; one that works is drained first', 'holdfast disk remove b:/disks/a')
-    .alias('rm')
-    .option('--yes', 'accept less redundancy, and the loss of last replicas on a disk that does not work')
+  add('remove', 'go on without a disk; one that works is drained first', 'holdfast disk remove b:/disks/a').option(
+    '--yes',
+    'accept less redundancy, and the loss of last replicas on a disk that does not work',
+  )
   add('activate', 'open a failed or read-only disk again, or end its drain', 'holdfast disk activate 3').option(
     ...restarts,
   )

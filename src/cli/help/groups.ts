@@ -4,6 +4,17 @@
 
 import type { Command } from 'commander'
 
+/** What a new user needs, in that order. */
+export const firstCommands: Readonly<Record<string, string>> = {
+  server: 'create a cluster on this machine, or join one',
+  status: 'show the health of the cluster; "doctor" says what to do',
+  address: 'give the cluster one address that survives the loss of a machine',
+  user: 'give an application a bucket and a key',
+  alert: 'hear of failures by mail or in a chat',
+  'master-key': 'save the key that a restore needs',
+  migrate: 'move in from MinIO or another S3 store',
+}
+
 const groups: Readonly<Record<string, readonly string[]>> = {
   'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert sync watch share chunk'.split(' '),
   'Use block volumes:': ['volume'],

@@ -10,6 +10,7 @@ import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Surroundings } from '../context.ts'
 import { examples, table } from '../format.ts'
+import { listCommands } from './layout.ts'
 import { commandSectionOf, readTopic, topicNames } from './topics.ts'
 
 export function subcommandOf(command: Command, word: string): Command | undefined {
@@ -30,7 +31,7 @@ function findCommand(program: Command, words: readonly string[]): Command {
     const next = subcommandOf(command, word)
     if (next === undefined) {
       const names = command.commands.map((one) => one.name())
-      const near = closest(word, at === 0 ? [...names, 'topics', ...topicNames()] : names)
+      const near = closest(word, at === 0 ? [...names, 'commands', 'topics', ...topicNames()] : names)
       const hint = near === undefined ? '' : ` (did you mean ${near}?)`
       const usage = ['holdfast', ...words.slice(0, at), '--help'].join(' ')
       const topics = at === 0 ? ' and "holdfast help topics"' : ''
@@ -51,6 +52,7 @@ function commandOfAnchor(parent: Command, anchor: string): Command | undefined {
 
 function showHelp(program: Command, words: readonly string[], { stdout }: Surroundings): void {
   const [name = ''] = words
+  if (name === 'commands') return void stdout.write(listCommands(program))
   const command = commandOfAnchor(program, commandSectionOf(name) ?? '')
   if (command !== undefined) return command.outputHelp()
   const page = words.length !== 1 ? undefined : name === 'topics' ? listTopics() : readTopic(name)
@@ -61,7 +63,7 @@ function showHelp(program: Command, words: readonly string[], { stdout }: Surrou
 
 /** Adds `help` in place of Commander's own. */
 export function addHelpCommand(program: Command, surroundings: Surroundings): void {
-  program.helpCommand(false).addHelpText('after', '\nRunbooks and guides: "holdfast help topics" lists them.')
+  program.helpCommand(false)
   program
     .command('help [topic...]')
     .description('show the usage of a command, or a runbook; "help topics" lists the runbooks')

@@ -82,11 +82,10 @@ export function readTopic(reference: string): string | undefined {
   return anchor === undefined ? page : (sectionOf(page, anchor) ?? page)
 }
 
-/** The section of a topic such as `cli/mb-bucket`, if the command reference has no such heading. It may name a command. */
+/** The section of a topic such as `cli/mb-bucket`. It may name a command. */
 export function commandSectionOf(reference: string): string | undefined {
   const [name, anchor] = topicOf(reference).split('/')
-  if (name !== 'cli' || anchor === undefined) return undefined
-  return sectionOf(readTopic(name) ?? '', anchor) === undefined ? anchor : undefined
+  return name === 'cli' ? anchor : undefined
 }
 
 /**

@@ -99,7 +99,7 @@ async function operandValues({ command, operands }: Position, environment: Envir
   const { parent, registeredArguments } = command
   const isTopLevel = parent !== null && parent.parent === null
   if (isTopLevel && command.name() === 'help') {
-    if (operands.length === 0) return [...subcommands(parent), ...plain(['topics', ...topicNames()])]
+    if (operands.length === 0) return [...subcommands(parent), ...plain(['commands', 'topics', ...topicNames()])]
     const target = locate(parent, operands)
     return target.operands.length === 0 ? subcommands(target.command) : []
   }

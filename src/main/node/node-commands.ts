@@ -14,13 +14,16 @@ import { declareService } from '../service/command.ts'
 import { metaService, storageService, witnessService } from '../service/nodes.ts'
 
 const upHelp = `
-A node or gateway that dies is reported and stays down, so that you can watch the cluster react. To restart them,
-send SIGUSR2 to this process, whose "pid" is in cluster.json:
+A node or gateway that dies is reported and stays down, so that you can watch
+the cluster react. To restart them, send SIGUSR2 to this process, whose "pid" is
+in cluster.json:
   kill -USR2 PID
 
-With --single, the nodes, the gateway and the console share one process. Acknowledged writes survive a crash or
-kill -9 of that process, but nothing is served until it is started again. A node that fails stops them all, and the
-data does not survive the loss of the disk. The same directory also starts without --single.`
+With --single, the nodes, the gateway and the console share one process.
+Acknowledged writes survive a crash or kill -9 of that process, but nothing is
+served until it is started again. A node that fails stops them all, and the data
+does not survive the loss of the disk. The same directory also starts without
+--single.`
 
 function addUp(program: Command): void {
   const up = program

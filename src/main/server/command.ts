@@ -18,8 +18,9 @@ function serverService(surroundings: Surroundings): Service {
 }
 
 const presetHelp = `
-The same command restarts a machine, and so does --data alone. With --init, HOLDFAST_ROOT_ACCESS_KEY and
-HOLDFAST_ROOT_SECRET_KEY (or each with _FILE) set the first key, or else MINIO_ROOT_USER and MINIO_ROOT_PASSWORD do.
+The same command restarts a machine, and so does --data alone. With --init,
+HOLDFAST_ROOT_ACCESS_KEY and HOLDFAST_ROOT_SECRET_KEY (or each with _FILE) set
+the first key, or else MINIO_ROOT_USER and MINIO_ROOT_PASSWORD do.
 HOLDFAST_BUCKETS=a,b creates buckets.`
 
 export function addServerCommand(program: Command, surroundings: Surroundings): void {

@@ -1,6 +1,8 @@
 /** `user`, `key`, `policy` and `grant`, through the SDK, against a meta node in mode `off` without a master key. */
 
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -8,6 +10,7 @@ import { expect } from 'chai'
 import { parseExpiry } from '../../../src/cli/access/users.ts'
 import type { Surroundings } from '../../../src/cli/context.ts'
 import { connect, type KeyEntry, type NewKey, type UserEntry } from '../../../src/main/index.ts'
+import { errorTable } from '../../../src/model/errors.ts'
 import { runHoldfast, type Said } from '../../support/command-line.ts'
 import { type LocalNode, startLocalNode } from '../../support/metadata/local-node.ts'
 import { freePort } from '../../support/processes.ts'
@@ -43,6 +46,50 @@ describe('access commands of the command line', () => {
   after(async () => {
     await local?.stop()
     await rm(directory, { recursive: true, force: true })
+  })
+
+  describe('user add --bucket --save', () => {
+    const clientVariables = async (): Promise<Record<string, string>> => {
+      await writeFile(join(directory, 'ca'), 'the CA')
+      return {
+        AWS_ENDPOINT_URL: 'https://s3.example',
+        AWS_SECRET_ACCESS_KEY: 'all',
+        AWS_CA_BUNDLE: join(directory, 'ca'),
+      }
+    }
+
+    it('makes the bucket, the grant and a private directory that works elsewhere', async () => {
+      const [saved, moved] = [join(directory, 'app'), join(directory, 'other place')]
+      const add = `user add saver --bucket saved --save ${saved}`
+      const { out, err } = await run(add, { clientVariables })
+      expect(out, err).to.include('new bucket saved')
+      await fails(add, errorTable.ALREADY_EXISTS.exit, /name a new directory/, { clientVariables })
+      await rename(saved, moved)
+      const script = '. "$1/env"; cd /; echo $AWS_ACCESS_KEY_ID; echo $AWS_SECRET_ACCESS_KEY; cat "$AWS_CA_BUNDLE"'
+      const [id, secret = '', ca] = String(execFileSync('bash', ['-c', script, 'bash', moved])).split('\n')
+      const user = (await json<UserEntry[]>('user ls')).find(({ name }) => name === 'saver')
+      expect(user?.grants).to.deep.equal([{ level: 'write', bucket: 'saved', prefix: '' }])
+      expect([id, ca, (await stat(moved)).mode & 0o777]).to.deep.equal([user?.keys[0]?.accessKeyId, 'the CA', 0o700])
+      expect(secret).to.have.length.above(16)
+      expect(out).not.to.include(secret)
+      await fails(add, errorTable.ALREADY_EXISTS.exit, /saver/, { clientVariables })
+      expect(existsSync(saved)).to.equal(false)
+      await ok('user rm saver')
+    })
+
+    it('leaves no user whose key could not be saved', async () => {
+      const saved = join(directory, 'gone')
+      const open: Surroundings['connect'] = async (options) => {
+        await rm(saved, { recursive: true })
+        return connect({ ...options, meta: [address] })
+      }
+      await fails(`user add lost --save ${saved}`, errorTable.IO.exit, /cannot write/, {
+        clientVariables,
+        connect: open,
+      })
+      await fails(`user add lost --save ${saved} --meta ${address}`, 2, /run it on a server/, { clientVariables })
+      expect(await ok('user ls')).not.to.include('lost')
+    })
   })
 
   it('adds a user, rotates its key and removes it, and shows a secret only once', async () => {

@@ -5,14 +5,17 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'nod
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { expect } from 'chai'
+import type { Command } from 'commander'
 import type { Environment } from '../../../src/config/environment.ts'
-import { table } from '../../../src/cli/format.ts'
+import { examples, table } from '../../../src/cli/format.ts'
 import { addMainCommands } from '../../../src/main/commands/all.ts'
 import { StoreError } from '../../../src/model/errors.ts'
+import { commandTree } from '../../../tools/reference.ts'
 import { runHoldfast, runOnFake, type Said } from '../../support/command-line.ts'
 import { createFakeCluster } from '../../sdk/fakes/cluster.ts'
 
 const program = resolve('dist/src/main/cli.js')
+const withSubcommands = (command: Command): Command[] => [command, ...command.commands.flatMap(withSubcommands)]
 
 function run(line: string, environment: Environment = {}): Promise<Said> {
   const connect = (): Promise<never> => Promise.reject(new StoreError('UNAVAILABLE', 'see docs/operating/repair.md'))
@@ -22,15 +25,50 @@ function run(line: string, environment: Environment = {}): Promise<Said> {
 describe('help', () => {
   it('has every command in a group', () => {
     const { stdout } = spawnSync(process.execPath, [program, '--help'], { encoding: 'utf8' })
-    expect(stdout).to.match(/Store and read data:\n {2}mb [^]*Run a cluster:\n {2}server /)
-    expect(stdout, 'add the command to src/cli/help/groups.ts').not.to.match(/^Commands:/m)
+    expect(stdout).to.match(/Start here:\n {2}server [^]*Store and read data: +mb [^]*Run a cluster: +server /)
+    expect(stdout, 'add the command to src/cli/help/groups.ts').not.to.match(/^ *Commands:/m)
+  })
+
+  it('fits 80 columns for every command', async () => {
+    let text = (await run('help commands')).out
+    for (const command of withSubcommands(await commandTree()))
+      command.configureOutput({ writeOut: (piece) => void (text += piece) }).outputHelp()
+    expect(text.match(/^Usage: /gm)).to.have.length.above(200)
+    expect(text.split('\n').filter(({ length }) => length > 80)).to.deep.equal([])
+  })
+
+  it('lists the own options of a command before the common ones', async () => {
+    const { out } = await run('user add --help')
+    expect(out).to.match(/\nOptions:\n[^]*--bucket[^]*\nCommon options:\n {2}--json/)
+  })
+
+  it('breaks a long example so that a shell reads the same words', () => {
+    const line = `printf '%s\\n' --first ${'a'.repeat(40)} --second 'two  words and some more of them' last # remark`
+    const printed = (script: string): string => spawnSync('sh', ['-c', script], { encoding: 'utf8' }).stdout
+    expect(examples(line)).to.include(' \\\n    --second')
+    expect(printed(examples(line).replace('Examples:', '')))
+      .to.equal(printed(line))
+      .and.include('last')
+  })
+
+  it('takes each synonym of a command', async () => {
+    const names = {
+      'user remove': 'rm',
+      'meta rm': 'remove',
+      'node maintain': 'maintenance',
+      'volume show': 'info',
+      'bucket info': 'show',
+      list: 'ls',
+    }
+    for (const [typed, name] of Object.entries(names))
+      expect((await run(`${typed} --help`)).out).to.include(`Usage: holdfast ${typed.replace(/\w+$/, name)}|`)
   })
 
   it('prints and lists every runbook that the source names', async () => {
     const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((file) => /\.tsx?$/.test(file))
     const source = files.map((file) => readFileSync(join('src', file), 'utf8')).join('\n')
     const named = source.matchAll(
-      /(?:docs\/operating\/|page: ')([a-z-]+)\.md|"holdfast help (?!topics|options)([a-z-]+)"/g,
+      /(?:docs\/operating\/|page: ')([a-z-]+)\.md|"holdfast help (?!topics|options|commands)([a-z-]+)"/g,
     )
     const topics = new Set([...named].map(([, page, topic]) => page ?? topic))
     expect(topics.size).to.be.greaterThan(5)

@@ -84,7 +84,8 @@ export class Parser {
   }
 
   #helpProblem([topic, ...more]: readonly string[]): string | undefined {
-    if (topic === undefined || topic === 'topics' || topic.split('/').some(isPlaceholder)) return undefined
+    if (topic === undefined || ['topics', 'commands'].includes(topic) || topic.split('/').some(isPlaceholder))
+      return undefined
     if (this.#find([topic, ...more]).rest.length === 0) return undefined
     const [name = '', anchor] = topic.split('/')
     const page = readTopic(name)

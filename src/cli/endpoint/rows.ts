@@ -12,6 +12,7 @@ function showAddress({ setting: { address }, holders, isSuspended }: EndpointSta
 export function endpointRows(status: EndpointStatus): [name: string, text: string][] {
   const rows: [string, string][] = [
     ['address', showAddress(status)],
+    ['standby', status.standbys.join(', ')],
     ['S3', status.url],
     ['console', status.consoleUrl],
     ['proxies', status.isSuspended ? '' : status.setting.trustedProxies.join(', ')],

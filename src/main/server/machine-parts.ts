@@ -43,6 +43,7 @@ import { withOwnClient } from './own-client.ts'
 import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 import { updateMinioKey } from './setup/minio-key.ts'
+import { composeAddress } from './endpoint/floating.ts'
 import { MachineEndpoint } from './endpoint/machine-endpoint.ts'
 import { refreshBundle } from './endpoint/ca-bundle.ts'
 import { publicEntry } from './endpoint/published.ts'
@@ -286,6 +287,7 @@ export function composeMachine(start: MachineStart): Machine {
       ...(start.hasServices && { services: servicesOf(start, (opened) => void (store = opened)) }),
       reports: reportsOf(start, disks, () => store),
       onAlerts: (json) => start.alerter.configure(json),
+      address: start.hasServices ? composeAddress(start, endpoint) : undefined,
       endpointReport: () => endpoint.report(),
       actions: {
         ...endpoint.actions,

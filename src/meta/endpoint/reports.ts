@@ -3,6 +3,7 @@
 import { serversAmong } from '../../core/meta/endpoint/execute.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
 import type { EndpointReport } from '../../model/endpoint/setting.ts'
+import { AddressHolders } from '../address/holders.ts'
 import { proposeTo, type WriteDeps } from '../rpc/propose.ts'
 import { needsConfirmation } from './stored.ts'
 
@@ -10,11 +11,13 @@ const warningsMax = 4
 const charactersMax = 1000
 
 export class EndpointReports {
+  readonly holders: AddressHolders
   readonly #deps: WriteDeps
   #byMachine = new Map<string, EndpointReport>()
 
   constructor(deps: WriteDeps) {
     this.#deps = deps
+    this.holders = new AddressHolders(deps.env.clock)
   }
 
   /** Call it when the machine's record matches its request. */

@@ -38,12 +38,18 @@ export function endpointStatus(sources: EndpointSources): holdfast.v1.EndpointSt
   if (stored === undefined && reports.length === 0) return undefined
   const active = activeEndpoint(sources)
   const [, flags = noEndpoint] = reports.find(([, { url, consoleUrl }]) => url !== '' || consoleUrl !== '') ?? []
+  const held = sources.endpointReports?.holders.status(active?.address ?? '')
   return {
     setting: settingOf(stored),
     ...publicUrls(active ?? noEndpoint, flags, portsOf(points)),
     isSuspended: stored !== undefined && active === undefined,
-    warnings: machineLines(reports, ({ warnings }) => warnings),
+    ...(held && { holders: held.holders, standbys: held.standbys, isSettling: held.isSettling }),
+    warnings: [...machineLines(reports, ({ warnings }) => warnings), ...(held?.warnings ?? [])],
   }
+}
+
+export function addressFindings(sources: EndpointSources): HealthFinding[] {
+  return sources.endpointReports?.holders.status(activeEndpoint(sources)?.address ?? '').findings ?? []
 }
 
 export function endpointNotices(sources: EndpointSources): HealthFinding[] {

@@ -5,17 +5,20 @@
  * A copy would otherwise take the original's address, and send its own clients to the original.
  */
 
-import { placeOf, readEndpoint, serversAmong } from '../../core/meta/endpoint/execute.ts'
+import { placeOf, readEndpoint } from '../../core/meta/endpoint/execute.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
 import { type EndpointReport, type EndpointSetting, settingOf } from '../../model/endpoint/setting.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import type { AddressHolders } from '../address/holders.ts'
 import type { Replicator } from '../common/types.ts'
 import type { MetaMachine } from '../state/machine.ts'
 
 export interface EndpointSources {
   readonly machine: Pick<MetaMachine, 'cluster'> & Partial<Pick<MetaMachine, 'points'>>
   readonly replicator: Pick<Replicator, 'clusterIncarnation'>
-  readonly endpointReports?: { list(): (readonly [machine: string, report: EndpointReport])[] } | undefined
+  readonly endpointReports?:
+    | { list(): (readonly [machine: string, report: EndpointReport])[]; readonly holders: AddressHolders }
+    | undefined
 }
 
 /** Undefined if there is none, or it is suspended. `caller` is the machine that is checking in. */
@@ -39,9 +42,8 @@ export function needsConfirmation(sources: EndpointSources, caller: MachineRecor
 export function assignedEndpoint(
   sources: EndpointSources,
   caller: MachineRecord,
-): Pick<holdfast.v1.MachineAssignment.$Properties, 'endpoint' | 'endpointServers'> {
+): Pick<holdfast.v1.MachineAssignment.$Properties, 'endpoint'> {
   const setting = caller.role === 'server' ? activeEndpoint(sources, caller) : undefined
   if (setting === undefined) return {}
-  const servers = setting.address === '' ? [] : serversAmong(sources.machine.points?.machines() ?? [])
-  return { endpoint: settingOf(setting), endpointServers: servers.map(({ host }) => host) }
+  return { endpoint: settingOf(setting) }
 }

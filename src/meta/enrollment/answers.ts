@@ -8,6 +8,7 @@ import type { AuthorityRecord, KeyOwner, MachineRecord } from '../../core/meta/m
 import { skewMaxMs } from '../../core/time/agreement.ts'
 import { backdatedMs } from '../../model/enrollment/machines.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { addressPlanOf } from '../address/plan.ts'
 import { assignedAlerts } from '../alerts/stored.ts'
 import { isPlainKey } from '../identity/identify.ts'
 import { revealSecret } from '../state/secrets.ts'
@@ -88,13 +89,17 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
   }
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
   const alerts = role === 'server' ? assignedAlerts(deps) : ''
+  const addressPlan = addressPlanOf(deps.machine.points, machine, assignment.endpoint?.address ?? '', () =>
+    crypto.deriveKey(masterKey, 'address heartbeats'),
+  )
   const certificatesTag = tagOf([toHex(machine.publicKey), machine.issuedMs, certificateMs, cert, nodes])
   const reply = {
-    stateTag: tagOf([assignment, certificatesTag, keys, toHex(sealedKey), check, next?.check, alerts]),
+    stateTag: tagOf([assignment, certificatesTag, keys, toHex(sealedKey), check, next?.check, alerts, addressPlan]),
     certificatesTag,
     assignment,
     keys,
     alerts,
+    ...(addressPlan && { addressPlan }),
     ...(member && {
       member: {
         masterKey,

@@ -25,11 +25,6 @@ export interface EndpointSetting extends PublicUrls {
   readonly trustedProxies: readonly string[]
 }
 
-export interface AssignedEndpoint extends EndpointSetting {
-  /** The advertised hosts of all servers, in the order of their names. Empty without an address. */
-  readonly servers: readonly string[]
-}
-
 /** How a machine serves S3 and the console. */
 export interface WebPorts {
   readonly s3Tls: boolean

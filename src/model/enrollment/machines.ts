@@ -3,7 +3,7 @@
 import type { NodeRole } from '../access/security.ts'
 import { addressOf } from '../address.ts'
 import type { NodeId } from '../ids.ts'
-import type { AssignedEndpoint } from '../endpoint/setting.ts'
+import type { EndpointSetting } from '../endpoint/setting.ts'
 
 /** The cluster version that adds machine records, tokens and the replicated CA. */
 export const enrollmentVersion = 4
@@ -68,7 +68,7 @@ export interface Assignment {
   /** All meta members of the cluster. */
   readonly members: readonly { readonly id: NodeId; readonly address: string }[]
   /** Absent on a storage machine, without a setting, and while the setting is suspended. */
-  readonly endpoint?: AssignedEndpoint
+  readonly endpoint?: EndpointSetting
 }
 
 /** The member list can lag behind a move of this machine's own member. */

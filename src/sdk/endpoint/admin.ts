@@ -25,7 +25,7 @@ const pollMs = 250
 export function endpointOf(status: holdfast.v1.EndpointStatus): EndpointStatus {
   return {
     setting: settingOf(status.setting),
-    ...pick(status, 'url', 'consoleUrl', 'holders', 'isSuspended', 'warnings'),
+    ...pick(status, 'url', 'consoleUrl', 'holders', 'standbys', 'isSuspended', 'warnings'),
   }
 }
 
@@ -57,10 +57,12 @@ export function createEndpointAdmin({ clock }: Env, meta: MetaCaller): EndpointA
   }
   const untilHeld = async (signal: AbortSignal): Promise<EndpointStatus> => {
     for (const endMs = clock.monotonicMs() + holderMs; ; await sleep(clock, pollMs, signal)) {
-      const status = await get(signal)
+      const reply = await meta.call('getEndpoint', {}, { signal })
+      if (reply.isSettling && clock.monotonicMs() < endMs) continue
+      const status = endpointOf(reply)
       if (status.setting.address === '' || status.holders.length > 0) return status
-      const warning = 'no machine has taken the address yet: see "holdfast doctor"'
-      if (clock.monotonicMs() >= endMs) return { ...status, warnings: [...status.warnings, warning] }
+      const warning = 'no machine has taken the address yet: the servers keep trying'
+      return { ...status, warnings: [...status.warnings, warning] }
     }
   }
   return {

@@ -10,6 +10,8 @@ export interface EndpointStatus extends PublicUrls {
   readonly setting: EndpointSetting
   /** The machines that have the floating address. There should be one. */
   readonly holders: readonly string[]
+  /** The machines that would take it over. */
+  readonly standbys: readonly string[]
   /** The cluster was restored on other machines, and does not use the setting. */
   readonly isSuspended: boolean
   readonly warnings: readonly string[]

@@ -94,6 +94,10 @@ export class Candidacy {
     }
   }
 
+  checkGateway(): void {
+    this.#spawn(this.#gateway.check(0, false))
+  }
+
   /** Resolves when this machine no longer has the address, or no other can take it. */
   async leave(): Promise<void> {
     this.#isLeaving = true

@@ -31,6 +31,11 @@ export class FloatingAddress {
     this.#candidacy.plan = plan
   }
 
+  /** Call it when a process has died. Clients use up their retries quickly on a port that refuses them. */
+  checkGateway(): void {
+    this.#candidacy?.checkGateway()
+  }
+
   /** Call it before the gateway stops. If no other machine can take the address, it stays until `close`. */
   async handOver(): Promise<void> {
     this.#isLeaving = true

@@ -24,17 +24,21 @@ function isEdge(address: string, network: string): boolean {
   return offset === 0 || offset === size - 1
 }
 
+/** Empty if a gateway that listens on `listen` would answer at the address. */
+export function listenProblem(address: string, listen: string): string {
+  const wildcard = address.includes(':') ? '::' : '0.0.0.0'
+  if (listen === '::' || listen === wildcard) return ''
+  return `S3 listens only on ${listen}: restart the server with --listen ${wildcard} and --advertise HOST`
+}
+
 /** `isNew`: the cluster does not use the address yet. Only an address in the machine's own networks is probed. */
 export async function checkAddress(
   address: string,
   isNew: boolean,
   { listen, networks, answers }: NetworkFacts,
 ): Promise<Pick<EndpointCheck, 'problem' | 'doubt' | 'unfit'>> {
-  const wildcard = address.includes(':') ? '::' : '0.0.0.0'
-  if (listen !== '::' && listen !== wildcard) {
-    const text = `S3 listens only on ${listen}: restart the server with --listen ${wildcard} and --advertise HOST`
-    return isNew ? { problem: text } : { unfit: text }
-  }
+  const text = listenProblem(address, listen)
+  if (text !== '') return isNew ? { problem: text } : { unfit: text }
   const own = networks.find((one) => isInRange(address, one.replace(/\/\d+$/, '')))
   if (own !== undefined && !isSingle(own)) return { problem: `${address} is its own address: give an unused one` }
   const shared = networks.filter((one) => !isSingle(one))

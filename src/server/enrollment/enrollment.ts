@@ -14,6 +14,7 @@ import { type Task, taskOf, type WithTasks } from '../../ports/tasks.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { TaskReportPace } from '../../wire/task-reports.ts'
+import type { FloatingAddress } from '../address/floating-address.ts'
 import { RequestRunner } from '../requests/runner.ts'
 import { isValidAt } from './clock-skew.ts'
 import { fileNames, MachineFiles, nodesOfAssignment } from './files.ts'
@@ -55,6 +56,8 @@ export interface FollowOptions extends WithTasks {
   /** Addresses of other machines, to try besides the saved members. */
   readonly seeds: readonly string[]
   readonly listenHost?: string
+  /** Gets the plan of each new state, even if the files cannot be written. */
+  readonly address?: Pick<FloatingAddress, 'follow' | 'report'> | undefined
   readonly endpointReport?: (() => EndpointReport | undefined) | undefined
   /** What the leader may request from this machine. */
   readonly actions?: ActionHandlers | undefined
@@ -274,12 +277,14 @@ export class Enrollment {
     const requests = runner.progress()
     const tasks = reports.take()
     const endpoint = options.endpointReport?.()
+    const held = options.address?.report
     const make = (): SignedRequest => ({
       key: this.#key,
       request: {
         ...this.#request(options, stateTag),
         lostMemberId: options.lostMemberId() ?? '',
         requests,
+        ...(held && { addressReport: { ...held, unheard: [...held.unheard] } }),
         ...(endpoint && { endpoint: { ...endpoint, warnings: [...endpoint.warnings] } }),
         tasks,
         keepsStream: true,
@@ -292,6 +297,8 @@ export class Enrollment {
     if (!reply.assignment) return stateTag
     await options.checkIncarnation?.(reply.assignment.clusterIncarnation)
     options.onAlerts?.(reply.alerts)
+    const plan = reply.addressPlan ?? undefined
+    options.address?.follow(plan && { ...plan, key: Uint8Array.from(plan.key) })
     await this.#checkAddress(assignmentOf(reply))
     await sleep(this.#env.clock, this.#settleMs(reply), waiting)
     const keys = (): unknown => [this.#files.readAccessKeys(), this.sealedCaKey]

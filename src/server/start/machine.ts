@@ -13,7 +13,17 @@ import { type Assignment, type MachineNode, memberAddresses } from '../../model/
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { sleep } from '../../sdk/call/scope.ts'
-import type { Backups, Client, Death, Member, Membership, Processes, Reports, Services } from './ports.ts'
+import type {
+  Backups,
+  Client,
+  Death,
+  MachineAddress,
+  Member,
+  Membership,
+  Processes,
+  Reports,
+  Services,
+} from './ports.ts'
 import type { EndpointReport } from '../../model/endpoint/setting.ts'
 
 export interface MachineParts {
@@ -30,6 +40,7 @@ export interface MachineParts {
   readonly reports: Reports
   /** Gets the alert settings of each check-in. */
   readonly onAlerts?: (json: string) => void
+  readonly address?: MachineAddress | undefined
   readonly endpointReport?: () => EndpointReport | undefined
   /** What the leader may request from this machine. */
   readonly actions?: ActionHandlers
@@ -83,7 +94,7 @@ export class Machine {
 
   /** Resolves when `signal` has aborted and all children have stopped. Rejects if the machine cannot go on. */
   async run(signal: AbortSignal): Promise<void> {
-    const { processes, backups, say } = this.#parts
+    const { processes, backups, address, say } = this.#parts
     const stopping = this.#stopping.signal
     const stop = (): void => this.#stopping.abort()
     if (signal.aborted) stop()
@@ -92,8 +103,8 @@ export class Machine {
     this.#spawn(() => this.#startAll())
     if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve))
     this.#jobs?.stop.abort()
-    await this.#atMost(slowMs, Promise.all(this.#tasks))
-    await processes.stopClients()
+    await Promise.all([address?.handOver(), this.#atMost(slowMs, Promise.all(this.#tasks))])
+    await processes.stopClients().finally(() => address?.close())
     await this.#atMost(backupsStopMs, backups.stop()).catch((error: unknown) =>
       say(asStoreError(error, 'stop the backups').message),
     )
@@ -128,6 +139,7 @@ export class Machine {
   }
 
   async #onDeath({ isMeta, restarts, reason, message }: Death): Promise<void> {
+    this.#parts.address?.checkGateway()
     if (restarts) return isMeta ? this.#followMember() : undefined
     // If the cluster refuses the whole machine, `follow` is about to say why and what to do.
     if (['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(reason)) await this.#sleep(verdictMs)
@@ -165,6 +177,7 @@ export class Machine {
           actions,
           onAlerts,
           endpointReport,
+          address: this.#parts.address,
           lostMemberId: () => member.lostId,
           checkIncarnation,
           onChange,

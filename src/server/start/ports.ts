@@ -3,6 +3,7 @@
 import type { ActionHandlers } from '../../model/enrollment/machine-actions.ts'
 import type { Assignment, MachineNode } from '../../model/enrollment/machines.ts'
 import type { Log } from '../../ports/log.ts'
+import type { FloatingAddress } from '../address/floating-address.ts'
 import type { MoveOptions } from '../enrollment/enrollment.ts'
 import type { EndpointReport } from '../../model/endpoint/setting.ts'
 
@@ -51,6 +52,8 @@ export interface Services {
   followJobs(id: string, onOpen: () => void, signal: AbortSignal): Promise<void>
 }
 
+export type MachineAddress = Pick<FloatingAddress, keyof FloatingAddress>
+
 interface Contact {
   readonly log: Log
   readonly s3Names: readonly string[]
@@ -68,6 +71,7 @@ export interface Membership {
     options: Contact & {
       actions: ActionHandlers | undefined
       onAlerts: ((json: string) => void) | undefined
+      address: MachineAddress | undefined
       endpointReport: (() => EndpointReport | undefined) | undefined
       lostMemberId: () => string | undefined
       checkIncarnation: (incarnation: number) => Promise<void>

@@ -4,6 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { readSmallFile } from '../../../config/small-file.ts'
 import { callbackPath } from '../../../console/protocol.ts'
+import { isNeighbour } from '../../../drivers/address/neighbours.ts'
 import { namesHost } from '../../../drivers/tls/identity.ts'
 import {
   type EndpointCheck,
@@ -110,7 +111,8 @@ export class MachineEndpoint {
       warnings.push(`single sign-on needs ${consoleUrl}${callbackPath} among the provider's redirect URIs`)
     const found = { ports: webPortsOf(this.#layout), warnings }
     if (setting.address === '') return found
-    const answers = (host: string): Promise<boolean> => hostAnswers(host, addresses.s3Port)
+    const answers = async (host: string): Promise<boolean> =>
+      (await hostAnswers(host, addresses.s3Port)) || isNeighbour(host)
     const facts = { listen: addresses.webListen, networks: ownNetworks(), answers }
     return { ...found, ...(await checkAddress(setting.address, isNewAddress, facts)) }
   }

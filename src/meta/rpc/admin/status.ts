@@ -24,7 +24,7 @@ import type { ClusterTime } from '../../time/cluster-time.ts'
 import { clockFindings } from '../../time/report.ts'
 import type { KeyRotation } from '../../keys/rotation.ts'
 import { workEntry } from '../../../wire/task-reports.ts'
-import { endpointNotices, endpointStatus } from '../../endpoint/status.ts'
+import { addressFindings, endpointNotices, endpointStatus } from '../../endpoint/status.ts'
 
 export type ControlPart = Pick<
   holdfast.v1.StatusReply.$Properties,
@@ -104,6 +104,7 @@ function composeParts(
     ...clusterCodes(sources, raft),
     ...clocks.codes,
     ...(gateways?.findings() ?? []),
+    ...addressFindings(sources),
     ...(jobs?.codes ?? []),
     ...(alerts?.codes ?? []),
   ]

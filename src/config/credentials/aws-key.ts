@@ -76,13 +76,17 @@ function keyOf(read: (name: string) => string | undefined, where: string, advice
 export function readAwsKey(profile: string | undefined, environment: Environment): AwsKey {
   const region = environment['AWS_REGION'] || environment['AWS_DEFAULT_REGION'] || undefined
   const name = profile ?? (environment['AWS_ACCESS_KEY_ID'] ? undefined : environment['AWS_PROFILE'] || undefined)
+  const underSudo = environment['SUDO_USER']
+    ? '. sudo passes on neither your variables nor your profiles, so run "sudo -i" and set the key in that shell'
+    : ''
   if (name === undefined) {
-    const advice = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name an AWS profile'
+    const advice = `set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name an AWS profile${underSudo}`
     return { credentials: keyOf((field) => environment[field.toUpperCase()], 'the environment', advice), region }
   }
   const section = readProfile(name, environment)
   const where = `the AWS profile ${quote(name)}`
-  if (section.size === 0) throw new StoreError('USAGE', `${where} does not exist: see "aws configure list-profiles"`)
+  if (section.size === 0)
+    throw new StoreError('USAGE', `${where} does not exist: see "aws configure list-profiles"${underSudo}`)
   const advice = 'for a role or single sign-on, use "aws configure export-credentials --format env"'
   return { credentials: keyOf((field) => section.get(field), where, advice), region: section.get('region') || region }
 }

@@ -32,6 +32,13 @@ describe('the key of another S3 store', () => {
     expect([' minioadmin123 ', 'two words \r\n'].map(read)).to.deep.equal(['minioadmin123', 'two words '])
   })
 
+  it('names sudo as the cause of a missing key or profile', () => {
+    for (const profile of [undefined, 'absent']) {
+      expect(() => readAwsKey(profile, { ...files(), SUDO_USER: 'ann' })).to.throw('run "sudo -i"')
+      expect(() => readAwsKey(profile, files())).to.throw(/^(?!.*sudo)/)
+    }
+  })
+
   it('is never the default profile by accident, and each failure has its advice', () => {
     expect(() => readAwsKey(undefined, files())).to.throw('set AWS_ACCESS_KEY_ID')
     expect(() => readAwsKey('absent', files())).to.throw('does not exist')

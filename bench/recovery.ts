@@ -45,6 +45,8 @@ interface Figures {
   /** The age of the oldest lost write at the failure. */
   readonly lostWindowMs: number
   readonly verifiedBytes: number
+  /** Only for lose-site, whose loss depends on it. */
+  readonly writesPerSecond: number | null
 }
 
 const { values } = parseArgs({
@@ -74,6 +76,7 @@ function figuresOf(report: DrillReport): Figures {
     lostWrites: lost.length + verified.lost.length,
     lostWindowMs: Math.max(0, -(lost[0]?.atMs ?? 0)),
     verifiedBytes: verified.bytes,
+    writesPerSecond: siteLoss?.writesPerSecond ?? null,
   }
 }
 
@@ -86,13 +89,13 @@ async function measure(drill: Drill, seed: number): Promise<Figures> {
 }
 
 function rowOf(drill: string, measured: readonly Figures[]): string[] {
-  const worst = (name: keyof Figures, unit: number, digits: number): string => {
+  const worst = (name: keyof Figures, unit: number, digits: number, pick = Math.max): string => {
     const present = measured.flatMap((figures) => figures[name] ?? [])
-    return present.length === 0 ? '-' : String(rounded(Math.max(...present) / unit, digits))
+    return present.length === 0 ? '-' : String(rounded(pick(...present) / unit, digits))
   }
   const times = (['outageMs', 'detectedMs', 'redundantMs'] as const).map((name) => worst(name, 1000, 1))
   const losses = [worst('failedRequests', 1, 0), worst('lostWrites', 1, 0), worst('lostWindowMs', 1000, 1)]
-  return [drill, ...times, ...losses, worst('verifiedBytes', 2 ** 20, 0)]
+  return [drill, ...times, ...losses, worst('verifiedBytes', 2 ** 20, 0), worst('writesPerSecond', 1, 1, Math.min)]
 }
 
 const results: Record<string, Figures[]> = {}
@@ -101,7 +104,17 @@ for (const drill of drills) {
   for (let seed = 1; seed <= runs; seed++) measured.push(await measure(drill, seed))
   results[drill] = measured
 }
-const columns = ['DRILL', 'OUTAGE S', 'DETECTED S', 'REDUNDANT S', 'FAILED', 'LOST WRITES', 'LOST S', 'VERIFIED MiB']
+const columns = [
+  'DRILL',
+  'OUTAGE S',
+  'DETECTED S',
+  'REDUNDANT S',
+  'FAILED',
+  'LOST WRITES',
+  'LOST S',
+  'VERIFIED MiB',
+  'WRITES/S',
+]
 const rows = Object.entries(results).map(([drill, measured]) => rowOf(drill, measured))
 process.stdout.write(`${table(columns, rows)}\n`)
 say(`written to ${writeResults('recovery', { ...circumstances(), seconds, results })}`)

@@ -72,6 +72,7 @@ function siteLossLines(loss: SiteLoss): string[] {
   return [
     `RTO: ${show(loss.rtoMs)}, from the kill to the first acknowledged write at site B.`,
     `RPO: ${show(loss.measuredRpoMs)} by the drill's reads, and ${show(loss.reportedRpoMs)} as the promotion reported it.`,
+    `Load before the kill: ${loss.writesPerSecond} writes a second. A higher load can raise the RPO.`,
     `Acknowledged writes that had not arrived: ${count}.`,
     `Writes refused during the failback: ${loss.failbackRefusedWrites}, for ${show(loss.failbackRefusedMs)}.`,
   ]

@@ -109,6 +109,8 @@ export interface NotArrived {
 
 /** The figures of the drill lose-site. A time is null if the drill ended before it was measured. */
 export interface SiteLoss {
+  /** Acknowledged by site A in the last 5 s before the kill. A slow machine lowers the load, and with it the RPO. */
+  readonly writesPerSecond: number
   /** From the kill to the first write that site B acknowledged. */
   readonly rtoMs: number | null
   /** The age at the kill of the oldest write in `notArrived`, or 0. */

@@ -78,6 +78,7 @@ describe('drills: judging lose-site', () => {
   it('measures RTO, RPO and the refused time, and passes when every write is kept', () => {
     const { siteLoss, failures, verified } = judge(good)
     expect(siteLoss).to.deep.equal({
+      writesPerSecond: 2,
       rtoMs: 450,
       measuredRpoMs: 300,
       reportedRpoMs: 500,
@@ -90,6 +91,13 @@ describe('drills: judging lose-site', () => {
     })
     expect([failures, verified]).to.deep.equal([[], { objects: 4, bytes: 400, deleted: 1, lost: [] }])
     expect(printed(good).code).to.equal(0)
+  })
+
+  it('reports the rate to which the load had fallen at the kill', () => {
+    const fast = Array.from({ length: 200 }, (_, at) => write('A', 'fast', 25 * at))
+    const slow = Array.from({ length: 20 }, (_, at) => write('A', 'slow', 5250 + 250 * at))
+    expect(printed({ ...good, writes: [...fast, ...slow] }).text).to.include('Load before the kill: 4 writes a second')
+    expect(judge({ ...good, writes: [] }).siteLoss.writesPerSecond).to.equal(0)
   })
 
   it('measures an RPO of 0 if site B lacks nothing that was acknowledged before the kill', () => {

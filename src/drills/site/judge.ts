@@ -67,6 +67,15 @@ function differingVersions({ versions: a }: Reading, { versions: b }: Reading): 
   })
 }
 
+/** The lag at the kill depends on the load just before it. */
+const rateWindowMs = 5000
+
+function rateBefore(killedMs: number, writes: readonly Write[]): number {
+  const fromMs = Math.max(killedMs - rateWindowMs, writes[0]?.startedMs ?? killedMs)
+  const count = writes.filter(({ acknowledgedMs }) => acknowledgedMs > fromMs && acknowledgedMs <= killedMs).length
+  return count === 0 ? 0 : Math.round((10_000 * count) / (killedMs - fromMs)) / 10
+}
+
 function figuresOf({ writes, killedMs, completeToMs, promoted, reversed, refused }: Observations): SiteLoss {
   const { atB, backAtA } = firstWrites(writes)
   // An acknowledgement that was on its way at the kill arrives after it.
@@ -74,6 +83,7 @@ function figuresOf({ writes, killedMs, completeToMs, promoted, reversed, refused
   const oldestMs = promoted?.absent.reduce((least, write) => Math.min(least, write.acknowledgedMs), killedMs)
   const unkept = new Set([...(reversed?.absent ?? []), ...(reversed?.damaged ?? [])].map(nameOf))
   return {
+    writesPerSecond: rateBefore(killedMs, writes),
     rtoMs: atB === undefined ? null : Math.round(atB.acknowledgedMs - killedMs),
     measuredRpoMs: oldestMs === undefined ? null : ageOf(oldestMs),
     reportedRpoMs: completeToMs === undefined ? null : ageOf(completeToMs),

@@ -35,6 +35,7 @@ describe('long: the drill lose-site', () => {
       deleted: load.deletes,
       lost: [],
     })
+    expect(siteLoss?.writesPerSecond).to.be.above(0)
     expect(siteLoss?.rtoMs).to.be.above(0)
     expect(siteLoss?.reportedRpoMs).to.be.at.least(siteLoss?.measuredRpoMs ?? Infinity)
     expect(siteLoss?.failbackRefusedWrites).to.be.above(0)

@@ -90,7 +90,16 @@ export class Units {
       `umask ${one('UMask') ?? '0022'}`,
       `exec setpriv --reuid=${user} --regid=${user} --init-groups env -i HOME=~${user} ${quoted([...environment].map((pair) => pair.join('=')))} "$@"`,
     ]
-    return this.#host.machine.spawn(['unshare', '--mount', 'bash', '-ec', script.join('\n'), 'bash', ...command])
+    return this.#host.machine.spawn([
+      'unshare',
+      '--mount',
+      '--propagation=slave',
+      'bash',
+      '-ec',
+      script.join('\n'),
+      'bash',
+      ...command,
+    ])
   }
 
   async #supervise(name: string, { runs, stopping: { signal } }: Unit): Promise<void> {

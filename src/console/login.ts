@@ -116,7 +116,10 @@ export class Login {
     const sourceIp = this.#addressOf(request).replace(/^\[(.*)\](?::\d+)?$|^(?:::ffff:)?([\d.]+)(?::\d+)?$/, '$1$2')
     // Plain HTTP on loopback crosses no network, so only the console's own connection counts.
     if (this.#transport === 'http' && !isLoopbackIp(sourceIp)) return { sourceIp, isTls: false }
-    const tlsVersion = this.#transport === 'proxy' ? tlsVersionOf(request.headers['x-forwarded-tls-version']) : '1.3'
+    const tlsVersion =
+      this.#transport === 'proxy'
+        ? tlsVersionOf(request.headers['x-forwarded-tls-version'])
+        : (request.tlsVersion ?? '1.3')
     return { sourceIp, isTls: true, tlsVersion }
   }
 

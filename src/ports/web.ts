@@ -24,6 +24,8 @@ export interface WebRequest {
   readonly body: WebBody
   /** The peer's IP address. */
   readonly from: string
+  /** Of the peer's connection, such as `1.3`. */
+  readonly tlsVersion?: string | undefined
   /** Aborts when the answer has been sent or the connection is lost. Release the request's resources then. */
   readonly signal: AbortSignal
 }

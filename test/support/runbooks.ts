@@ -119,6 +119,8 @@ export const runbooks: readonly Runbook[] = [
   ['alert **', { by: 'test/real/server-alerts.test.ts' }],
   ['master-key export **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
   ['master-key **', { by: 'test/long/security/master-key.test.ts' }],
+  ['cert install', { by: 'test/long/endpoint/endpoint-acme.test.ts' }],
+  ['cert uninstall', { by: 'test/main/certs/install.test.ts' }],
   ['cert revoke **', { by: 'test/long/security/node-certificates.test.ts' }],
   ...['cert', 'user', 'grant'].map((name): Runbook => [`${name} **`, { by: 'test/long/security/securing.test.ts' }]),
   ...['key **', 'policy **', 'grant', 'whoami'].map(

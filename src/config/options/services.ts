@@ -12,6 +12,10 @@ import { type ConfigOption, file, flag, list, text } from './option.ts'
 export const optionsWithVariable: readonly string[] = ['meta', 'profile', 'ca', 's3-endpoint', 'machine']
 
 const tlsKey = file('tls-key', 'private key of --tls-cert')
+const sniCertificate = file(
+  'sni-cert',
+  'chain and key in one file, served for its own DNS names while it exists; --tls-cert must use ECDSA',
+)
 const httpsCertificate = file('tls-cert', 'serve HTTPS with this certificate, which is reloaded when the file changes')
 const waitForCluster = text('timeout', 'TIME', 'how long the start waits for the cluster (default: no limit)')
 const localDisk = list('local-disk', 'DIR,...', 'disks of storage nodes on this machine, whose files are read directly')
@@ -49,6 +53,7 @@ export const s3Options = table(
   text('grpc-listen', 'HOST:PORT', 'also serve the gRPC Objects service, with the same certificate'),
   httpsCertificate,
   tlsKey,
+  sniCertificate,
   flag('allow-plain-text', 'plain HTTP beyond loopback is intended: the status of a secure cluster does not report it'),
   list('domain', 'HOST,...', 'also accept virtual-host style, BUCKET.HOST'),
   list(
@@ -120,6 +125,7 @@ export const consoleOptions = table(
   { ...list('name', 'HOST,...', 'allowed host names, besides IP addresses and localhost'), form: 'last' },
   httpsCertificate,
   tlsKey,
+  sniCertificate,
   flag('tls-proxy', 'a reverse proxy in front of the console terminates TLS'),
   file('gateway-cert', "a gateway's certificate, with which policies judge only the browser's address"),
   file('gateway-cert-key', 'private key of --gateway-cert'),

@@ -23,7 +23,9 @@ function serveFeed(feed: WebFeed, response: ServerResponse, { stallMs }: BodyTim
     response.destroy()
     return
   }
-  response.writeHead(200, { ...feed.headers, 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
+  // nginx would hold the events back until its buffer is full.
+  const unbuffered = { 'cache-control': 'no-store', 'x-accel-buffering': 'no' }
+  response.writeHead(200, { ...feed.headers, 'content-type': 'text/event-stream', ...unbuffered })
   response.flushHeaders()
   let takenMs = performance.now()
   const reader: FeedReader = {

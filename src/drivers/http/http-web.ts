@@ -7,7 +7,7 @@ import { createServer, type RequestListener, type Server, type ServerOptions } f
 import { createServer as createTlsServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { SecureVersion } from 'node:tls'
+import type { SecureContext, TlsOptions } from 'node:tls'
 import { StoreError } from '../../model/errors.ts'
 import type { RawWebHandler, WebAnswer, WebHandler, WebRequest, WebStream } from '../../ports/web.ts'
 import type { BodyTimes } from './http-bodies.ts'
@@ -30,6 +30,8 @@ export interface WebCertificate {
 export interface WebOptions {
   /** Serves HTTPS. Called for each new connection, which uses the returned certificate. It must be a valid pair. */
   readonly certificate?: (() => WebCertificate) | undefined
+  /** Another certificate for the name that a client asks for. */
+  readonly contextFor?: ((name: string) => SecureContext | undefined) | undefined
   readonly times?: BodyTimes | undefined
 }
 
@@ -46,29 +48,44 @@ export interface WebServer extends HttpServer {
 
 /** What differs between the servers for browsers and for programs. */
 interface Audience extends Pick<HttpUse, 'purpose' | 'whenTaken' | 'connectionsMax'> {
-  readonly tlsVersionMin: SecureVersion
+  /** Of TLS 1.2. Default: those of Node.js. */
+  readonly ciphers?: string
   readonly options?: ServerOptions
   readonly reusesSignals?: boolean
   /** Adds listeners. `serve` handles a request whose client does not wait for "100 Continue". */
   readonly prepare?: (server: Server, serve: RequestListener) => void
 }
 
-function webRequest({ request, method, target, body, from, signal }: Exchange): WebRequest {
+function webRequest({ request, method, target, body, from, tlsVersion, signal }: Exchange): WebRequest {
   const headers: Record<string, string | undefined> = {}
   for (const [name, value] of Object.entries(request.headers)) {
     headers[name] = Array.isArray(value) ? value.join(', ') : value
   }
   const at = target.indexOf('?')
   const query = new URLSearchParams(at < 0 ? '' : target.slice(at + 1))
-  return { method, path: at < 0 ? target : target.slice(0, at), query, headers, body, from, signal }
+  return { method, path: at < 0 ? target : target.slice(0, at), query, headers, body, from, tlsVersion, signal }
 }
 
-function createHttps(options: ServerOptions, certificate: () => WebCertificate, minVersion: SecureVersion): Server {
+/**
+ * Node adds the certificate for a name to the default one, and replaces that only if both have the same type of key. The
+ * cluster's certificates use ECDSA, so it comes last here and among the ciphers.
+ */
+const ecdsaLast = ['RSA-PSS', 'RSA', 'ECDSA']
+  .flatMap((kind) => [256, 384, 512].map((bits) => `${kind}+SHA${bits}`))
+  .join(':')
+
+function tlsOptions({ ciphers }: Audience, contextFor: WebOptions['contextFor']): TlsOptions {
+  const common: TlsOptions = { minVersion: 'TLSv1.2', ciphers, honorCipherOrder: true }
+  if (contextFor === undefined) return common
+  return { ...common, sigalgs: ecdsaLast, SNICallback: (name, use) => use(null, contextFor(name)) }
+}
+
+function createHttps(options: ServerOptions, certificate: () => WebCertificate, tls: TlsOptions): Server {
   let current = certificate()
-  const server = createTlsServer({ ...options, ...current, minVersion, handshakeTimeout: handshakeMs })
+  const server = createTlsServer({ ...options, ...current, ...tls, handshakeTimeout: handshakeMs })
   server.prependListener('connection', () => {
     const newest = certificate()
-    if (newest !== current) server.setSecureContext({ ...newest, minVersion })
+    if (newest !== current) server.setSecureContext({ ...newest, ...tls })
     current = newest
   })
   return server
@@ -78,7 +95,7 @@ async function listen(
   host: string,
   port: number,
   handler: (exchange: Exchange) => Promise<WebAnswer | WebStream>,
-  { certificate, times = timesDefault }: WebOptions,
+  { certificate, contextFor, times = timesDefault }: WebOptions,
   audience: Audience,
 ): Promise<WebServer> {
   // Node binds an empty host to all interfaces, so --listen "$UNSET" would expose the server.
@@ -104,7 +121,7 @@ async function listen(
     }
   const create: HttpUse['create'] = (limits, onRequest) => {
     const options = { ...limits, requestTimeout: 0, ...audience.options }
-    server = certificate ? createHttps(options, certificate, audience.tlsVersionMin) : createServer(options)
+    server = certificate ? createHttps(options, certificate, tlsOptions(audience, contextFor)) : createServer(options)
     server.on('connection', (socket: Duplex) => {
       sockets.add(socket)
       socket.once('close', () => sockets.delete(socket))
@@ -146,7 +163,8 @@ const browsers: Audience = {
   purpose: 'browsers',
   whenTaken: ': give another --port',
   connectionsMax: 256,
-  tlsVersionMin: 'TLSv1.3',
+  // Only forward secrecy and authenticated encryption. nginx before 1.23.4 offers no TLS 1.3 to a back end by default.
+  ciphers: 'ECDHE+aRSA+AESGCM:ECDHE+aRSA+CHACHA20:ECDHE+AESGCM:ECDHE+CHACHA20',
 }
 
 /** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
@@ -169,7 +187,7 @@ const idleMs = 120_000
 /** A copy can have two keys of 1,024 bytes, percent-encoded, besides its metadata and tags. */
 const headerBytesMax = 32 * 1024
 
-/** Like `listenWeb`, for programs: it also speaks TLS 1.2, and ignores an expectation that it does not know. */
+/** Like `listenWeb`, for programs: it also takes older ciphers, and ignores an expectation that it does not know. */
 export function listenRawWeb(
   host: string,
   port: number,
@@ -182,7 +200,6 @@ export function listenRawWeb(
     purpose,
     connectionsMax,
     whenTaken: ': give another --listen',
-    tlsVersionMin: 'TLSv1.2',
     reusesSignals: true,
     options: { keepAliveTimeout: idleMs, maxHeaderSize: headerBytesMax },
     prepare: (server, serve) => {

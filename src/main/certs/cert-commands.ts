@@ -1,4 +1,4 @@
-/** `holdfast cert init | issue | show | import | revoke`. Only the last two need a running cluster. */
+/** `holdfast cert init | issue | show | install | uninstall | import | revoke`. Only the last two need a running cluster. */
 
 import type { Command } from 'commander'
 import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../../cli/context.ts'
@@ -8,6 +8,7 @@ import { quote } from '../../model/names.ts'
 import { type NodeRole, nodeRoles } from '../../model/access/security.ts'
 import type { Machine } from '../../sdk/machines/types.ts'
 import { addImportCommand } from '../enrollment/commands.ts'
+import type { InstallFlags } from './install.ts'
 import type { InitFlags, IssueFlags, ShowFlags } from './offline-commands.ts'
 
 function roleOf(text: string): NodeRole {
@@ -38,6 +39,27 @@ function offline(command: Command): Command {
     .option('--dir <dir>', 'directory of the CA', './holdfast-certs')
     .option('--json', 'print one JSON document on stdout')
     .option('--verbose', 'show the causes of an error')
+}
+
+function addInstallCommands(cert: Command, surroundings: Surroundings): void {
+  const local = (command: Command): Command =>
+    command
+      .option('--dir <dir>', 'data directory of "holdfast server" (default: the local server)')
+      .option('--json', 'print one JSON document on stdout')
+      .option('--verbose', 'show the causes of an error')
+  local(cert.command('install [file...]'))
+    .summary("serve another CA's certificate on this machine")
+    .description(
+      'serve S3 and the console of this machine with a certificate of another CA, without a restart; the files hold the chain and the key, "-" is stdin, and a deploy hook of certbot needs none',
+    )
+    .addHelpText('after', examples('holdfast cert install fullchain.pem privkey.pem'))
+    .action(async (files: string[], flags: InstallFlags) =>
+      (await import('./install.ts')).runInstall(files, flags, surroundings),
+    )
+  local(cert.command('uninstall'))
+    .description("remove this machine's installed certificate")
+    .addHelpText('after', examples('holdfast cert uninstall'))
+    .action(async (flags: InstallFlags) => (await import('./install.ts')).runUninstall(flags, surroundings))
 }
 
 export function addCertCommands(program: Command, surroundings: Surroundings): void {
@@ -77,6 +99,7 @@ export function addCertCommands(program: Command, surroundings: Surroundings): v
     .action(async (files: string[], flags: ShowFlags) =>
       (await import('./offline-commands.ts')).runShow(files, flags, surroundings),
     )
+  addInstallCommands(cert, surroundings)
   addImportCommand(cert, surroundings)
   withCommon(cert.command('revoke <role> <node>'))
     .description('make the cluster reject every certificate that has been issued to a node so far')

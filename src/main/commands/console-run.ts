@@ -73,6 +73,7 @@ export async function runConsole(
       ports,
       names: (flags.name ?? []).filter((name) => name !== ''),
       certificate: certificate?.current,
+      contextFor: running.contextFor,
       hasTlsProxy: flags.tlsProxy,
       gateway: (browserHost = '') => findGateway(meta, { dir, endpoint: endpointFor(browserHost) }, environment),
       publicUrl: () => published()?.consoleUrl,

@@ -60,6 +60,7 @@ export interface ConsoleAddress {
   readonly names?: readonly string[]
   /** Serves HTTPS. */
   readonly certificate?: WebOptions['certificate']
+  readonly contextFor?: WebOptions['contextFor']
   /** Browsers come through a reverse proxy that terminates TLS. */
   readonly hasTlsProxy?: boolean | undefined
   readonly gateway?: ConsoleOptions['gateway']
@@ -147,7 +148,7 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
   })
   try {
     const server = await listenFirst(ports, (port) =>
-      listenWeb(host, port, (request) => app.answer(request), { certificate }),
+      listenWeb(host, port, (request) => app.answer(request), { certificate, contextFor: address.contextFor }),
     )
     return {
       url: `${originOf(certificate !== undefined, host, server.port)}/`,

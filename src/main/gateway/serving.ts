@@ -84,7 +84,7 @@ async function listen(
 ): Promise<Omit<Serving, 'stop'>> {
   const { connection, region, zone, write } = settings
   const published = followPublic(settings.serverDir)
-  const { env, certificate, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
+  const { env, certificate, contextFor, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
   const members = new MemberAddresses(connection.meta)
   const store: Store = createClient(
     { ...env, log: overrides.log ?? env.log },
@@ -141,6 +141,7 @@ async function listen(
     purpose: 'S3',
     connectionsMax,
     certificate: certificate?.current,
+    contextFor,
     times: overrides.times,
     malformed: { type: xmlType, text: xmlDeclaration + errorXml(notHttp, { id: '' }).markup },
   })

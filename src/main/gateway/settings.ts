@@ -30,7 +30,7 @@ export interface GatewayFlags extends ServiceFlags {
 }
 
 /** What one process needs to serve S3. */
-export interface ServingSettings extends Pick<ServiceSettings, 'connection' | 'tls' | 'localDisks'> {
+export interface ServingSettings extends Pick<ServiceSettings, 'connection' | 'tls' | 'sniCert' | 'localDisks'> {
   /** Undefined: made from the host name and the port. */
   readonly id?: string | undefined
   /** Undefined: detected. */

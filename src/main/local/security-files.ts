@@ -17,6 +17,8 @@ export interface SecurityFiles {
   readonly masterKey: string
   readonly adminKey: string
   readonly s3Key: string
+  /** The chain and the key of `holdfast cert install`. They share a file, so that they change together. */
+  readonly installedCertificate: string
 }
 
 export interface AdminKey extends Credentials {
@@ -31,6 +33,7 @@ export function securityFiles(dir: string): SecurityFiles {
     masterKey: join(directory, 'master.key'),
     adminKey: join(directory, 'admin-key.json'),
     s3Key: join(directory, 's3-key.json'),
+    installedCertificate: join(directory, 'installed-certificate'),
   }
 }
 

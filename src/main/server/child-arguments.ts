@@ -112,7 +112,8 @@ function clientFlags({ settings }: Layout, assignment: Assignment, id: string): 
 
 function httpsFlags({ settings }: Layout, id: string): Record<string, string> {
   const { cert, key } = settings.certificate ?? certificateOf(settings, 'gateway', id)
-  return { 'tls-cert': cert, 'tls-key': key }
+  const installed = { 'sni-cert': securityFiles(settings.dir).installedCertificate }
+  return { 'tls-cert': cert, 'tls-key': key, ...(settings.certificate === undefined && installed) }
 }
 
 export function gatewayArguments(

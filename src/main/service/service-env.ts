@@ -9,7 +9,12 @@ import type { NodeRole } from '../../drivers/telemetry/metrics-text.ts'
 import type { MaterialSources } from '../../drivers/tls/material.ts'
 import { type ReloadingMaterial, watchMaterial } from '../../drivers/tls/reloading-material.ts'
 import type { ClientSecurity } from '../../drivers/tls/types.ts'
-import { type WatchedCertificate, watchWebCertificate } from '../../drivers/tls/web-certificate.ts'
+import {
+  type SniCertificate,
+  type WatchedCertificate,
+  watchSniCertificate,
+  watchWebCertificate,
+} from '../../drivers/tls/web-certificate.ts'
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
@@ -39,10 +44,15 @@ export interface ServiceEnv {
   readonly clientSecurity: ClientSecurity | undefined
   /** The certificate for the service's own clients. */
   readonly certificate: WatchedCertificate | undefined
+  readonly contextFor: SniCertificate['contextFor'] | undefined
   /** The PEM text of the CAs that sign the certificates of those clients. */
   clientCa(): string | undefined
   /** Of every certificate in use. */
   certificates(): CertificateValidity[]
+}
+
+function warningTo(log: Log): (reason: string) => void {
+  return (reason) => log.warn('new certificates refused, the old ones stay in use', { reason })
 }
 
 export async function watchCertificate(
@@ -52,12 +62,7 @@ export async function watchCertificate(
   tasks?: Tasks,
 ): Promise<WatchedCertificate | undefined> {
   if (tls === undefined) return undefined
-  const certificate = await watchWebCertificate(
-    tls,
-    (reason) => log.warn('new certificates refused, the old ones stay in use', { reason }),
-    undefined,
-    tasks,
-  )
+  const certificate = await watchWebCertificate(tls, warningTo(log), undefined, tasks)
   cleanups.add(() => certificate.close())
   return certificate
 }
@@ -78,9 +83,10 @@ export async function openServiceEnv(
   {
     connection,
     tls,
+    sniCert,
     clientCa,
     localDisks = [],
-  }: Pick<ServiceSettings, 'connection' | 'tls' | 'clientCa' | 'localDisks'>,
+  }: Pick<ServiceSettings, 'connection' | 'tls' | 'sniCert' | 'clientCa' | 'localDisks'>,
   role: NodeRole,
   fields: LogFields,
   cleanups: Cleanups,
@@ -104,13 +110,22 @@ export async function openServiceEnv(
   const clients = clientCa === undefined ? undefined : await watch({ ca: clientCa })
   const clientSecurity = material && { material: () => material.current(), allowsPlainText: () => false, credentials }
   const certificate = await watchCertificate(tls, log, cleanups, tasks)
+  const named = sniCert === undefined ? undefined : await watchSniCertificate(sniCert, warningTo(log), undefined, tasks)
+  cleanups.add(() => named?.close())
   const drivers = await createNodeEnv({ role, fields, tasks, clientSecurity })
   const env = { ...drivers, localDisks: openLocalDisks(localDisks, drivers, cleanups) }
   const certificates = (): CertificateValidity[] => [
     ...(material?.current().validities ?? []),
-    ...(certificate ? [certificate.validity()] : []),
+    ...[certificate, named].flatMap((one) => one?.validity() ?? []),
     ...(clients?.current().validities ?? []).map((validity) => ({ ...validity, use: 'client-ca' }) as const),
   ]
   env.metrics.onScrape(() => certificateSamples(certificates()))
-  return { env, clientSecurity, certificate, clientCa: () => clients?.current().ca, certificates }
+  return {
+    env,
+    clientSecurity,
+    certificate,
+    contextFor: named?.contextFor,
+    clientCa: () => clients?.current().ca,
+    certificates,
+  }
 }

@@ -14,6 +14,7 @@ import { clientDirectory } from '../discovery/machine-server.ts'
 export interface ServiceFlags extends CommonOptions {
   readonly tlsCert?: string
   readonly tlsKey?: string
+  readonly sniCert?: string
   readonly adminPort?: string | undefined
   readonly metricsTokenFile?: string
   readonly localDisk?: readonly string[]
@@ -23,6 +24,8 @@ export interface ServiceSettings {
   readonly connection: Connection
   /** The paths of the certificate for the service's own clients. */
   readonly tls?: WebCertificate | undefined
+  /** The path of a further chain with its key, for its own names. */
+  readonly sniCert?: string | undefined
   /** The path of the CAs that sign the certificates of those clients. */
   readonly clientCa?: string | undefined
   /** The directories whose chunks are read directly. */
@@ -67,11 +70,13 @@ export function serviceSettings(
       '--metrics-token-file needs --tls-cert, because the token is accepted only over HTTPS',
     )
   }
+  if (flags.sniCert !== undefined && cert === undefined) throw new StoreError('USAGE', '--sni-cert needs --tls-cert')
   if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
   if (flags.localDisk?.includes('')) throw invalidFlag('local-disk', '', 'give the --disk of a storage node')
   return {
     localDisks: flags.localDisk,
     tls: cert && key ? { cert, key } : undefined,
+    sniCert: flags.sniCert,
     admin: adminAddress(flags.adminPort ?? 'off', host),
     metricsToken: metricsTokenFile === undefined ? undefined : readMetricsToken(metricsTokenFile),
     waitMs: flags.timeout === undefined ? undefined : parseTime(flags.timeout, '--timeout'),

@@ -25,7 +25,7 @@ import type { Control } from '../control/control.ts'
 import type { RaftReplicator } from '../common/raft-replicator.ts'
 import type { MetaMachine } from '../state/machine.ts'
 import type { ClientCertificate } from './client-certificates.ts'
-import { certificateCodes, otherClients } from './expiring.ts'
+import { certificateCodes, missingCertificateCodes, otherClients } from './expiring.ts'
 import { NodeGuard } from './node-guard.ts'
 import { type MetaReport, type Overview, overviewOf, securityNotices, storageNodes } from './overview.ts'
 
@@ -122,7 +122,12 @@ export class ClusterSecurity {
     const gateways = reports.map(({ id, certificates }) => ({ name: `gateway ${id}`, certificates }))
     const clients = otherClients(this.#parts.clientCertificates(overview.nowMs), gateways)
     const exposed = reports.filter(({ isExposed }) => isExposed).map(({ id }) => id)
-    return { codes: certificateCodes(overview, [...gateways, ...clients]), notices: securityNotices(overview, exposed) }
+    const servers = this.#parts.machine.points.machines().map(({ name, gatewayId }) => ({
+      name,
+      certificates: reports.find(({ id }) => id === gatewayId)?.certificates ?? [],
+    }))
+    const codes = [...certificateCodes(overview, [...gateways, ...clients]), ...missingCertificateCodes(servers)]
+    return { codes, notices: securityNotices(overview, exposed) }
   }
 
   #schedule(security: NodeSecurity): void {

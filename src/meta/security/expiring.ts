@@ -1,4 +1,4 @@
-/** The health code for certificates that expire soon or have expired, on nodes and on services. */
+/** The health codes for certificates that are missing, expire soon or have expired, on nodes and on services. */
 
 import {
   type CertificateUse,
@@ -25,6 +25,7 @@ const nouns: Readonly<Record<CertificateUse, string>> = {
   ca: 'CA',
   https: 'HTTPS certificate',
   'client-ca': 'client CA',
+  installed: 'installed certificate',
 }
 
 function holderOf({ role, node, certificates = [], certificateExpiresMs: notAfterMs }: NodeOverview): Holder {
@@ -50,6 +51,16 @@ function timeLeft(leftMs: number): string {
   const hours = Math.floor(leftMs / 3_600_000)
   if (leftMs <= 0) return 'has expired'
   return `expires in ${hours >= 48 ? `${Math.floor(hours / 24)} days` : hours >= 1 ? `${hours} h` : 'less than an hour'}`
+}
+
+/** A new machine can take the floating address before its ACME client is set up. Clients would refuse it. */
+export function missingCertificateCodes(servers: readonly Holder[]): HealthFinding[] {
+  const has = ({ certificates }: Holder, wanted: CertificateUse): boolean =>
+    certificates.some(({ use }) => use === wanted)
+  const lacking = servers.filter((one) => has(one, 'https') && !has(one, 'installed')).map(({ name }) => name)
+  if (lacking.length === 0 || !servers.some((one) => has(one, 'installed'))) return []
+  const summary = `other machines have an installed certificate, but it is missing on ${shortList(lacking)}: run your ACME client or "holdfast cert install" there`
+  return [{ code: 'CERT_MISSING', severity: 'warning', summary }]
 }
 
 export function certificateCodes({ nodes, nowMs }: Overview, services: readonly Holder[] = []): HealthFinding[] {

@@ -4,9 +4,9 @@ const dayMs = 86_400_000
 
 /**
  * `cluster` names the process to the cluster, and `ca` is one of its issuers. `https` is shown to the service's own
- * clients, and `client-ca` signs theirs.
+ * clients, and `client-ca` signs theirs. `installed` is that of `holdfast cert install`.
  */
-export const certificateUses = ['cluster', 'ca', 'https', 'client-ca'] as const
+export const certificateUses = ['cluster', 'ca', 'https', 'client-ca', 'installed'] as const
 export type CertificateUse = (typeof certificateUses)[number]
 
 /** The validity period of one certificate that a process depends on. */

@@ -51,9 +51,18 @@ export const securityCodes = {
       'A certificate or CA of a node, a gateway or a replicator has expired, or has less than 30 days and less than a quarter of its lifetime left. Connections that depend on it are refused from its expiry. This code does not change the verdict.',
     check:
       'The line names the certificate that expires first. `holdfast security status` lists the expiry for each node.',
-    act: '`holdfast server` renews its certificates, and its output says why that fails. Otherwise issue a new certificate and replace the files, which the process reloads without a restart. If the CA expires, rotate it first.',
+    act: '`holdfast server` renews its certificates, and its output says why that fails. For an installed certificate, check the ACME client on that machine. Otherwise issue a new certificate and replace the files, which the process reloads without a restart. If the CA expires, rotate it first.',
     verify: 'The code clears.',
     undo: 'Put the previous files back.',
     page: 'securing.md#expiring-certificates',
+  },
+  CERT_MISSING: {
+    meaning:
+      "Some servers have a certificate from `holdfast cert install`, and others have none. Those show the certificate of the cluster's CA, so clients may refuse them when the floating address moves. This code does not change the verdict.",
+    check: 'The line names the machines. `holdfast tasks` shows whether their file is damaged.',
+    act: 'Set up the ACME client on each of them, or run `holdfast cert install CHAIN KEY` there.',
+    verify: 'The code clears.',
+    undo: 'Run `holdfast cert uninstall` on every machine.',
+    page: 'acme.md',
   },
 } as const

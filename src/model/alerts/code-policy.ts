@@ -64,6 +64,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   CORRUPTION_FOUND: after(5 * minute),
   LEADER_HANDED_OVER: effect(5 * minute),
   CERT_EXPIRING: after(10 * minute),
+  CERT_MISSING: after(30 * minute),
   CLOCK_UNCONFIRMED: after(10 * minute),
   CLOCK_SKEW: after(10 * minute),
   CHUNKS_CHECKING: after(hour),

@@ -2,7 +2,12 @@
 
 import { expect } from 'chai'
 import { ClientCertificates } from '../../../src/meta/security/client-certificates.ts'
-import { certificateCodes, type Holder, otherClients } from '../../../src/meta/security/expiring.ts'
+import {
+  certificateCodes,
+  type Holder,
+  missingCertificateCodes,
+  otherClients,
+} from '../../../src/meta/security/expiring.ts'
 import { overviewOf, securityNotices } from '../../../src/meta/security/overview.ts'
 import type { CertificateUse, CertificateValidity } from '../../../src/model/access/certificate-expiry.ts'
 import type { NodeIdentity } from '../../../src/model/access/security.ts'
@@ -17,6 +22,20 @@ function validity(lifeDays: number, leftDays: number, use: CertificateUse = 'clu
 
 const findingOf = (...certificates: CertificateValidity[]) =>
   certificateCodes(clusterIn('off'), [{ name: 'gateway g1', certificates }])[0]
+
+describe('an installed certificate', () => {
+  const server = (name: string, ...uses: CertificateUse[]): Holder => ({
+    name,
+    certificates: uses.map((use) => validity(90, 60, use)),
+  })
+
+  it('is reported as missing only where a gateway serves HTTPS, and only if another has one', () => {
+    const others = [server('beta', 'https'), server('silent'), server('plain', 'cluster')]
+    expect(missingCertificateCodes(others)).to.deep.equal([])
+    const [finding] = missingCertificateCodes([server('alpha', 'https', 'installed'), ...others])
+    expect(finding?.summary).to.include('missing on beta:')
+  })
+})
 
 describe('an expiring certificate', () => {
   for (const [lifeDays, leftDays, severity] of [

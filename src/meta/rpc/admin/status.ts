@@ -58,7 +58,12 @@ export interface StatusSources {
 
 const verdicts = ['healthy', 'degraded', 'at-risk', 'data-lost'] as const
 /** Codes that are reported but do not degrade the verdict. */
-const notices: ReadonlySet<string> = new Set<HealthCodeName>(['VERSION_BEHIND', 'META_LEARNER', 'CERT_EXPIRING'])
+const notices: ReadonlySet<string> = new Set<HealthCodeName>([
+  'VERSION_BEHIND',
+  'META_LEARNER',
+  'CERT_EXPIRING',
+  'CERT_MISSING',
+])
 
 /** Background tasks are judged last, because any other finding can explain their failures. */
 export function composeStatus(

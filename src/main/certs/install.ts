@@ -1,0 +1,132 @@
+/**
+ * `holdfast cert install | uninstall`. They call no node, so an ACME client can renew while the server is down.
+ *
+ * Invariant: only a complete, matching and current pair replaces the installed one, and in one step.
+ */
+
+import { existsSync, statSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { isIP } from 'node:net'
+import { dirname, join } from 'node:path'
+import type { Surroundings } from '../../cli/context.ts'
+import { showName } from '../../cli/format.ts'
+import type { Environment } from '../../config/environment.ts'
+import { changeNames } from '../../drivers/fs/files.ts'
+import { formatTime, hostsOf, validityOf, validityProblem } from '../../drivers/tls/identity.ts'
+import { parseCertificates, parsePrivateKey, type Pem, pemBytesMax, readPem, refused } from '../../drivers/tls/pem.ts'
+import { checkPair, hasName, readBundle } from '../../drivers/tls/web-certificate.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import { findMachineServer } from '../discovery/machine-server.ts'
+import { clusterDirDefault } from '../local/cluster-file.ts'
+import { securityFiles } from '../local/security-files.ts'
+import { openSavedState } from '../server/state-files.ts'
+import { writeFile } from './directory.ts'
+
+export interface InstallFlags {
+  readonly dir?: string
+  readonly json?: boolean
+}
+
+/** A CA whose clock is a little ahead must not fail the hook, which runs only once for each renewal. */
+const skewMs = 60_000
+
+/** A profile is ignored, because it names a cluster and not this machine. */
+function serverDirectory(flags: InstallFlags, environment: Environment): string {
+  const isServer = (dir: string): boolean => existsSync(join(dir, 'server.json'))
+  const dir = flags.dir ?? (isServer(clusterDirDefault) ? clusterDirDefault : findMachineServer(environment))
+  if (dir !== undefined && isServer(dir)) return dir
+  const where = dir === undefined ? 'on this machine' : `in ${quote(dir)}`
+  throw new StoreError('NOT_FOUND', `no server was found ${where}: use sudo, or give its data directory with --dir`)
+}
+
+/** The server must be able to read the file. And root must not follow a link that the server's user has made. */
+async function asOwnerOf(dir: string, change: () => Promise<void>): Promise<void> {
+  const { uid, gid } = statSync(dir)
+  if (process.geteuid?.() !== 0 || uid === 0) return change()
+  const ownGroup = process.getegid?.() ?? 0
+  process.setegid?.(gid)
+  process.seteuid?.(uid)
+  try {
+    await change()
+  } finally {
+    process.seteuid?.(0)
+    process.setegid?.(ownGroup)
+  }
+}
+
+async function readStdin(stdin: Surroundings['stdin']): Promise<Pem> {
+  const name = 'the standard input'
+  let text = ''
+  for await (const piece of stdin) {
+    text += Buffer.from(piece).toString()
+    if (text.length > pemBytesMax) throw refused({ name }, 'is too long for a certificate')
+  }
+  return { name, text }
+}
+
+async function readSources(
+  given: readonly string[],
+  { environment = process.env, stdin }: Surroundings,
+): Promise<[Pem, Pem]> {
+  const lineage = environment['RENEWED_LINEAGE']
+  const ofCertbot = lineage ? ['fullchain.pem', 'privkey.pem'].map((name) => join(lineage, name)) : []
+  const [first, second, ...more] = given.length > 0 ? given : ofCertbot
+  if (first === undefined || more.length > 0)
+    throw new StoreError(
+      'USAGE',
+      'give the file of the chain and that of the key, one file with both, or "-" for stdin',
+    )
+  const read = (kind: string, source: string): Promise<Pem> =>
+    source === '-' ? readStdin(stdin) : readPem(kind, source)
+  const chain = await read('certificate', first)
+  return [chain, second === undefined ? chain : await read('private key', second)]
+}
+
+export async function runInstall(
+  files: readonly string[],
+  flags: InstallFlags,
+  surroundings: Surroundings,
+): Promise<void> {
+  const dir = serverDirectory(flags, surroundings.environment ?? process.env)
+  const { options } = (await openSavedState(dir)).current
+  if (options['tls-cert'] !== undefined)
+    throw new StoreError(
+      'CONDITION_FAILED',
+      'this server has --tls-cert: replace those files, or repeat its --init or --join command without that option',
+    )
+  const [chain, key] = await readSources(files, surroundings)
+  const { leaf } = checkPair(chain, key)
+  const { notBeforeMs, notAfterMs } = validityOf(leaf)
+  const problem = validityProblem({ notBeforeMs: notBeforeMs - skewMs, notAfterMs }, Date.now())
+  if (problem !== undefined) throw refused(chain, problem)
+  if (!['rsa', 'ec'].includes(leaf.publicKey.asymmetricKeyType ?? '')) throw refused(chain, 'needs an RSA or ECDSA key')
+  const names = hostsOf(leaf).filter((host) => isIP(host) === 0)
+  if (names.length === 0) throw refused(chain, 'has no DNS name: for an IP address, start the server with --tls-cert')
+  const file = securityFiles(dir).installedCertificate
+  const text =
+    parseCertificates(chain).join('') + parsePrivateKey(key).export({ type: 'pkcs8', format: 'pem' }).toString()
+  await asOwnerOf(dir, () => writeFile(file, text, true))
+  const line = `installed the certificate for ${showName(names.join(', '))}, valid until ${formatTime(notAfterMs)}; a running server uses it within seconds`
+  surroundings.stdout.write(`${flags.json === true ? JSON.stringify({ file, names, notAfterMs }) : line}\n`)
+}
+
+export async function runUninstall(
+  flags: InstallFlags,
+  { environment = process.env, stdout }: Surroundings,
+): Promise<void> {
+  const dir = serverDirectory(flags, environment)
+  const file = securityFiles(dir).installedCertificate
+  const removed = existsSync(file)
+  await asOwnerOf(dir, () => changeNames(dirname(file), () => rm(file, { force: true })))
+  const line = removed
+    ? "removed the installed certificate; clients must now trust the cluster's CA"
+    : 'no certificate is installed'
+  stdout.write(`${flags.json === true ? JSON.stringify({ file, removed }) : line}\n`)
+}
+
+/** Whether the server in `dir` answers a request for `url` with its installed certificate. */
+export async function servesInstalled(dir: string, url: string): Promise<boolean> {
+  const installed = await readBundle(securityFiles(dir).installedCertificate).catch(() => undefined)
+  return installed !== undefined && hasName(installed, new URL(url).hostname)
+}

@@ -30,7 +30,7 @@ const prepare = `
     mount --bind /run/$file /etc/$file
   done`
 /** nginx makes these directories at its start. Debian's build has them below /var/lib. */
-const temporaryPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
+export const temporaryPaths: string = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
   .map((name) => `${name}_temp_path /run/var/lib/nginx/${name};`)
   .join(' ')
 
@@ -58,14 +58,22 @@ export class Balancer {
     machine.spawn(commands.keepalived)
   }
 
-  static async start(machine: Machine, kind: BalancerKind, tls: { cert: string; key: string }): Promise<Balancer> {
+  /** With `clusterCa`, it runs the files for `holdfast server`. Without it, it runs those for plain-HTTP gateways. */
+  static async start(
+    machine: Machine,
+    kind: BalancerKind,
+    tls: { cert: string; key: string },
+    clusterCa?: string,
+  ): Promise<Balancer> {
+    const name = clusterCa === undefined ? `${kind}-plain` : kind
+    if (clusterCa !== undefined) machine.write(`/run/etc/${kind}/holdfast-ca.pem`, clusterCa)
     await machine.run(prepare)
     machine.write('/run/etc/keepalived.conf', shipped('keepalived.conf'))
     if (kind === 'haproxy') {
-      machine.write('/run/etc/haproxy/haproxy.cfg', shipped('haproxy.cfg'))
+      machine.write('/run/etc/haproxy/haproxy.cfg', shipped(`${name}.cfg`))
       machine.write('/run/etc/haproxy/s3.pem', `${tls.cert}\n${tls.key}`)
     } else {
-      machine.write('/run/etc/nginx/nginx.conf', shipped('nginx.conf').replace('\nhttp {', `$& ${temporaryPaths}`))
+      machine.write('/run/etc/nginx/nginx.conf', shipped(`${name}.conf`).replace('\nhttp {', `$& ${temporaryPaths}`))
       machine.write('/run/etc/nginx/s3.crt', tls.cert)
       machine.write('/run/etc/nginx/s3.key', tls.key)
       machine.write('/run/check-gateways', shipped('check-gateways'), 0o755)
@@ -82,9 +90,16 @@ export class Balancer {
     return (await this.machine.run(`ip -o address show to ${virtualAddress}`)) !== ''
   }
 
+  log(): string {
+    return this.machine.programs.map(({ output }) => output).join('')
+  }
+
   /** Whether keepalived would take the address over. */
   isStandby(): boolean {
-    const log = this.machine.programs.map(({ output }) => output).join('')
-    return log.match(/(?<=Entering )\w+(?= STATE)/g)?.at(-1) === 'BACKUP'
+    return (
+      this.log()
+        .match(/(?<=Entering )\w+(?= STATE)/g)
+        ?.at(-1) === 'BACKUP'
+    )
   }
 }

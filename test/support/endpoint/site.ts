@@ -1,5 +1,5 @@
 /**
- * The set-up of docs/operating/endpoint.md: a cluster, three gateways, two balancers with a virtual address, and a client.
+ * The plain-HTTP set-up of docs/operating/endpoint.md: a cluster, three gateways, two balancers with a virtual address, and a client.
  * The network is private, so it has the very addresses of the shipped files.
  */
 
@@ -58,10 +58,10 @@ export class Gateway {
     return (await this.#machine.run(`ss -Hlnt src ${this.address}:7480`)) !== ''
   }
 
-  /** The connections on which a request has arrived that the gateway has not read. */
+  /** The connections on which a signed request has arrived that the gateway has not read. A check is shorter. */
   async unreadRequests(): Promise<number> {
     const sockets = await this.#machine.run(`ss -Hnt state established src ${this.address}:7480`)
-    return sockets.match(/^[1-9]/gm)?.length ?? 0
+    return (sockets.match(/^\d+/gm) ?? []).filter((bytes) => Number(bytes) > 200).length
   }
 
   /** Without its address the gateway is silent, as if its machine had died. */

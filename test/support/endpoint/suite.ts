@@ -14,7 +14,7 @@ import { until } from '../processes.ts'
 import { requires } from '../requires.ts'
 import { s3Client, signedHeaders } from '../s3/requests.ts'
 import { type BalancerKind, requirementsOf } from './balancer.ts'
-import { type Reply, replyOf, type Request } from './client.ts'
+import { type Client, type Reply, replyOf, type Request } from './client.ts'
 import { type Fault, faults, killAndRestart, restart, underLoad } from './faults.ts'
 import { bucket, clientAddress, plainEndpoint, Site, tlsEndpoint } from './site.ts'
 
@@ -22,21 +22,29 @@ import { bucket, clientAddress, plainEndpoint, Site, tlsEndpoint } from './site.
 const shortTimeoutMs = 1500
 const longTimeoutMs = 90_000
 
-async function signAll(site: Site, request: Request, endpoint = plainEndpoint): Promise<Request> {
+interface Target extends Pick<Site, 'key'> {
+  client(endpoint: string): Client
+}
+
+async function signAll(site: Target, request: Request, endpoint = plainEndpoint): Promise<Request> {
   return { ...request, headers: await signedHeaders(endpoint, site.key, request) }
 }
 
 /** Signs every header with the AWS SDK. */
-async function call(site: Site, request: Request, endpoint = plainEndpoint): Promise<Reply> {
+export async function call(site: Target, request: Request, endpoint: string = plainEndpoint): Promise<Reply> {
   return site.client(endpoint).send(await signAll(site, request, endpoint))
 }
 
-function textOf({ status, bytes }: Reply): string {
+export function textOf({ status, bytes }: Reply): string {
   expect(status, bytes.toString()).to.equal(200)
   return bytes.toString()
 }
 
-function requestTests(site: Site, kind: BalancerKind): void {
+/** What a balancer must leave as it is. */
+export function passThroughTests(site: Target, kind: BalancerKind, endpoints: readonly [string, ...string[]]): void {
+  const [first] = endpoints
+  const send = (request: Request): Promise<Reply> => call(site, request, first)
+
   it('passes odd keys unchanged', async () => {
     const paths = [
       'a//b',
@@ -48,14 +56,14 @@ function requestTests(site: Site, kind: BalancerKind): void {
       'a%20b%2B%25%3F%23%3B',
       '%E2%82%AC'.repeat(340),
     ]
-    for (const path of paths) textOf(await call(site, { method: 'PUT', path: `/${bucket}/odd/${path}`, body: path }))
+    for (const path of paths) textOf(await send({ method: 'PUT', path: `/${bucket}/odd/${path}`, body: path }))
     for (const path of paths) {
-      expect(textOf(await call(site, { method: 'GET', path: `/${bucket}/odd/${path}` }))).to.equal(path)
+      expect(textOf(await send({ method: 'GET', path: `/${bucket}/odd/${path}` }))).to.equal(path)
     }
-    const listing = textOf(await call(site, { method: 'GET', path: `/${bucket}?list-type=2&prefix=odd%2F` }))
+    const listing = textOf(await send({ method: 'GET', path: `/${bucket}?list-type=2&prefix=odd%2F` }))
     expect(listing.match(/(?<=<Key>odd\/)[^<]*/g)).to.have.members(paths.map(decodeURIComponent))
     // The manual names this limit of nginx.
-    const aboveRoot = await call(site, { method: 'PUT', path: `/${bucket}/../../x`, body: 'x' })
+    const aboveRoot = await send({ method: 'PUT', path: `/${bucket}/../../x`, body: 'x' })
     expect(aboveRoot.status).to.equal(kind === 'nginx' ? 400 : 200)
   })
 
@@ -63,12 +71,12 @@ function requestTests(site: Site, kind: BalancerKind): void {
     const many = Object.fromEntries(Array.from({ length: 120 }, (_, i) => [`x-amz-meta-${i}`, 'x']))
     const metadata = { 'x-amz-meta-snake_case': 'a', 'x-amz-meta-with.dot': 'b', ...many }
     const path = `/${bucket}/headers`
-    textOf(await call(site, { method: 'PUT', path, headers: { ...metadata, 'x-long': 'x'.repeat(24_000) }, body: 'x' }))
-    expect((await call(site, { method: 'HEAD', path })).headers).to.include(metadata)
+    textOf(await send({ method: 'PUT', path, headers: { ...metadata, 'x-long': 'x'.repeat(24_000) }, body: 'x' }))
+    expect((await send({ method: 'HEAD', path })).headers).to.include(metadata)
   })
 
   it('serves presigned URLs, also over TLS', async () => {
-    for (const endpoint of [plainEndpoint, tlsEndpoint]) {
+    for (const endpoint of endpoints) {
       const s3 = s3Client(endpoint, site.key, { requestChecksumCalculation: 'WHEN_REQUIRED' })
       const object = { Bucket: bucket, Key: 'presigned//a b+c' }
       const put = (await getSignedUrl(s3, new PutObjectCommand(object))).slice(endpoint.length)
@@ -79,18 +87,20 @@ function requestTests(site: Site, kind: BalancerKind): void {
   })
 
   it('answers a signed Expect: 100-continue', async () => {
-    const { host, hostname, protocol } = new URL(plainEndpoint)
+    const { host, hostname, protocol } = new URL(first)
     const headers = { host, expect: '100-continue', 'content-length': '4', 'x-amz-content-sha256': 'UNSIGNED-PAYLOAD' }
     const request = { method: 'PUT', path: `/${bucket}/expect`, hostname, protocol, headers }
-    const signer = await s3Client(plainEndpoint, site.key).config.signer()
+    const signer = await s3Client(first, site.key).config.signer()
     const { headers: signed } = await signer.sign(request, { signableHeaders: new Set(['expect']) })
     expect(signed['authorization']).to.include(';expect;')
-    const { sent, answer } = site.client().open({ ...request, headers: signed })
+    const { sent, answer } = site.client(first).open({ ...request, headers: signed })
     await once(sent, 'continue')
     sent.end('body')
     textOf(await replyOf(await answer))
   })
+}
 
+function forwardingTests(site: Site): void {
   it("gives the gateway the client's address and scheme, and not those that the client claims", async () => {
     const object = { method: 'GET', path: '/guarded/object' }
     const Condition = { IpAddress: { 'aws:SourceIp': clientAddress }, Bool: { 'aws:SecureTransport': 'true' } }
@@ -243,7 +253,8 @@ export function describeEndpoint(kind: BalancerKind): void {
       await site.stop()
       rmSync(directory, { recursive: true, force: true })
     })
-    requestTests(site, kind)
+    passThroughTests(site, kind, [plainEndpoint, tlsEndpoint])
+    forwardingTests(site)
     streamingTests(site)
     failureTests(site)
   })

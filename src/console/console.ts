@@ -42,6 +42,8 @@ export interface ConsoleOptions {
   /** The origin at which browsers reach the console, if one is set. Asked at each use. */
   readonly publicUrl?: (() => string | undefined) | undefined
   readonly transport: Transport
+  /** The peers whose X-Forwarded headers are believed. With the transport `proxy`, that is every peer. */
+  readonly isTrustedProxy?: ((address: string) => boolean) | undefined
   /** If undefined, the page offers no drills on temporary clusters. */
   readonly drills?: DrillRunner | undefined
   readonly liveDrills?: Shared['liveDrills']
@@ -84,7 +86,7 @@ export class Console {
     this.#options = options
     this.#shared = {
       files,
-      login: isOpen ? undefined : new Login(cluster, transport, everyMs),
+      login: isOpen ? undefined : new Login(cluster, transport, everyMs, options.isTrustedProxy),
       drills: (drills ?? liveDrills) === undefined ? undefined : new DrillManager(drills),
       liveDrills,
       gateway: options.gateway ?? (() => undefined),

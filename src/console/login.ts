@@ -1,5 +1,6 @@
 /** The HTTP side of login sessions: the cookies, and the limit on failed logins. */
 
+import { forwardedSender } from '../core/s3/request/head.ts'
 import { isLoopbackIp } from '../model/address.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
 import { type Credentials, type RelayedClient, tlsVersionOf } from '../model/access/security.ts'
@@ -26,11 +27,18 @@ const rejections: ReadonlySet<ErrorCode> = new Set(['UNAUTHENTICATED', 'USAGE', 
 export class Login {
   readonly #sessions: Sessions
   readonly #transport: Transport
+  readonly #isTrustedProxy: (address: string) => boolean
   readonly #singleSignOn: SingleSignOn | undefined
   /** Separate, so that a faulty provider cannot lock out logins by key. */
   readonly #limits = { key: new LoginLimit(), provider: new LoginLimit() }
 
-  constructor(options: LoginOptions, transport: Transport, everyMs: number) {
+  constructor(
+    options: LoginOptions,
+    transport: Transport,
+    everyMs: number,
+    isTrustedProxy: (address: string) => boolean = () => false,
+  ) {
+    this.#isTrustedProxy = isTrustedProxy
     this.#sessions = new Sessions(options, everyMs)
     this.#transport = transport
     this.#singleSignOn = options.singleSignOn && new SingleSignOn(options.singleSignOn, this.#sessions.nowMs)
@@ -84,7 +92,7 @@ export class Login {
   }
 
   async #admit(request: WebRequest, limit: LoginLimit, obtainKey: () => Promise<SessionKey>): Promise<WebPage> {
-    const address = this.#addressOf(request)
+    const address = this.#browserOf(request).sourceIp
     const seconds = Math.ceil(limit.begin(address, this.#sessions.nowMs()) / 1000)
     if (seconds > 0) {
       const error = new StoreError('OVERLOADED', `too many failed logins from this address: try again in ${seconds} s`)
@@ -112,21 +120,22 @@ export class Login {
   }
 
   #browserOf(request: WebRequest): RelayedClient {
+    const sender = this.#senderOf(request)
     // Some proxies add the port.
-    const sourceIp = this.#addressOf(request).replace(/^\[(.*)\](?::\d+)?$|^(?:::ffff:)?([\d.]+)(?::\d+)?$/, '$1$2')
+    const sourceIp = sender.sourceIp.slice(0, 64).replace(/^\[(.*)\](?::\d+)?$|^(?:::ffff:)?([\d.]+)(?::\d+)?$/, '$1$2')
     // Plain HTTP on loopback crosses no network, so only the console's own connection counts.
     if (this.#transport === 'http' && !isLoopbackIp(sourceIp)) return { sourceIp, isTls: false }
-    const tlsVersion =
-      this.#transport === 'proxy'
-        ? tlsVersionOf(request.headers['x-forwarded-tls-version'])
-        : (request.tlsVersion ?? '1.3')
-    return { sourceIp, isTls: true, tlsVersion }
+    return { ...sender, sourceIp }
   }
 
-  /** Only the last entry of X-Forwarded-For comes from the proxy. The client can write the others. */
-  #addressOf({ from, headers }: WebRequest): string {
-    const forwarded = this.#transport === 'proxy' ? headers['x-forwarded-for']?.split(',').at(-1) : undefined
-    return forwarded?.trim().slice(0, 64) ?? from
+  #senderOf({ from, headers, tlsVersion = '1.3' }: WebRequest): RelayedClient {
+    if (this.#transport === 'proxy') {
+      // Only the last entry of X-Forwarded-For comes from the proxy. The client can write the others.
+      const sourceIp = headers['x-forwarded-for']?.split(',').at(-1)?.trim() ?? from
+      return { sourceIp, isTls: true, tlsVersion: tlsVersionOf(headers['x-forwarded-tls-version']) }
+    }
+    const peer = { sourceIp: from, isTls: true, tlsVersion }
+    return this.#isTrustedProxy(from) ? forwardedSender(peer, headers, this.#isTrustedProxy) : peer
   }
 
   /** Browsers share cookies between the ports of a host, so the name has the port. `__Host-` pins it to the host. */

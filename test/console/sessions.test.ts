@@ -2,6 +2,8 @@
 
 import { expect } from 'chai'
 import type { LiveState } from '../../src/console/protocol.ts'
+import { followProxies } from '../../src/main/server/endpoint/follow.ts'
+import type { RelayedClient } from '../../src/model/access/security.ts'
 import type { WebFeed } from '../../src/ports/web.ts'
 import type { CallLimits } from '../../src/sdk/api/types.ts'
 import { LoginKit, type RequestParts } from '../support/console.ts'
@@ -118,6 +120,25 @@ describe('console: login sessions', () => {
       (await kit.tryLogin('x', 'x', { headers: { 'x-forwarded-for': chain } })).status
     for (let i = 0; i < 10; i++) await via(`10.0.1.${i}, 10.0.0.1`)
     expect([await via('10.0.0.2, 10.0.0.1'), await via('10.0.0.2')]).to.deep.equal([429, 401])
+  })
+
+  it("relays the browser's own address and transport, and believes only the proxies of the current setting", async () => {
+    const seen: RelayedClient[] = []
+    const connect = (_key: unknown, browser: RelayedClient): Promise<never> => {
+      seen.push(browser)
+      return Promise.reject(new Error('no cluster'))
+    }
+    const setting = { trustedProxies: ['10.0.0.0/30'] }
+    kit = new LoginKit({ transport: 'https', cluster: { connect }, isTrustedProxy: followProxies(() => setting) })
+    const headers = { 'x-forwarded-for': '10.9.9.9, 10.0.0.100, 10.0.0.2', 'x-forwarded-proto': 'http' }
+    const parts = { from: '::ffff:10.0.0.1', tlsVersion: '1.2', headers }
+    await kit.tryLogin('ann', 'x', parts)
+    setting.trustedProxies = []
+    await kit.tryLogin('ann', 'x', parts)
+    expect(seen).to.deep.equal([
+      { sourceIp: '10.0.0.100', isTls: false, tlsVersion: undefined },
+      { sourceIp: '10.0.0.1', isTls: true, tlsVersion: '1.2' },
+    ])
   })
 
   it('keeps sessions while the cluster is down, and does not count the logins that fail meanwhile', async () => {

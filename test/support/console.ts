@@ -14,6 +14,7 @@ export interface RequestParts {
   /** Sent as JSON, unless it is a string. */
   readonly body?: unknown
   readonly from?: string
+  readonly tlsVersion?: string
   readonly signal?: AbortSignal
 }
 
@@ -31,6 +32,7 @@ export function webRequest(method: string, url: string, parts: RequestParts = {}
       stream: () => Readable.from([bytes]),
     },
     from,
+    tlsVersion: parts.tlsVersion,
     signal,
   }
 }

@@ -13,7 +13,7 @@ import { serveConsole } from './console.ts'
 import { oidcSettings } from './console-oidc.ts'
 import { consolePorts } from './console-ports.ts'
 import { findGateway } from './share-command.ts'
-import { followPublic } from '../server/endpoint/follow.ts'
+import { followProxies, followPublic } from '../server/endpoint/follow.ts'
 import { linkEndpoint } from '../server/endpoint/console-links.ts'
 import { s3EndpointVariable } from '../../config/environment.ts'
 
@@ -77,6 +77,7 @@ export async function runConsole(
       hasTlsProxy: flags.tlsProxy,
       gateway: (browserHost = '') => findGateway(meta, { dir, endpoint: endpointFor(browserHost) }, environment),
       publicUrl: () => published()?.consoleUrl,
+      isTrustedProxy: followProxies(published),
     })
     cleanups.add(() => page.close())
     running.readyWhen(() => true)

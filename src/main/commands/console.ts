@@ -65,6 +65,7 @@ export interface ConsoleAddress {
   readonly hasTlsProxy?: boolean | undefined
   readonly gateway?: ConsoleOptions['gateway']
   readonly publicUrl?: ConsoleOptions['publicUrl']
+  readonly isTrustedProxy?: ConsoleOptions['isTrustedProxy']
 }
 
 /** A cluster that uses TLS. It has no access key, because each session brings its own. */
@@ -142,6 +143,7 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
     transport,
     gateway: address.gateway,
     publicUrl: address.publicUrl,
+    isTrustedProxy: address.isTrustedProxy,
     // Loopback only: a temporary cluster loads this machine.
     drills: isLoopback ? temporaryClusterRunner : undefined,
     liveDrills: isOpen ? undefined : liveDrillsOn(cluster),

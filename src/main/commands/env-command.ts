@@ -27,9 +27,11 @@ async function clientVariables(dir: string, isLocal = false): Promise<Record<str
     )
   }
   const { openSavedState } = await import('../server/state-files.ts')
-  // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
-  const hasOwnCertificate = (await openSavedState(dir)).current.options['tls-cert'] !== undefined
+  const { servesInstalled } = await import('../certs/install.ts')
   const endpoint = (!isLocal && published?.url) || s3.endpoint
+  // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
+  const hasOwnCertificate =
+    (await openSavedState(dir)).current.options['tls-cert'] !== undefined || (await servesInstalled(dir, endpoint))
   const needsCa = [endpoint, s3.endpoint].every((url) => url.startsWith('https:')) && !hasOwnCertificate
   const ca = needsCa && security !== undefined ? directorySecurity(dir, security).ca : undefined
   const isBundled = ca !== undefined && !isLocal && published?.mayBeProxy === true

@@ -11,6 +11,7 @@ import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import { adminPortOffset } from '../../model/address.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
+import { followPublic } from '../server/endpoint/follow.ts'
 import { type AdminPort, listenAdminPort, originOf } from '../service/admin-port.ts'
 import { Cleanups, watchCertificate } from '../service/service-env.ts'
 import { isPublicReason } from './cluster-watch.ts'
@@ -20,6 +21,8 @@ import { startWorkers } from './workers.ts'
 
 /** Attempts to find a free pair for port 0. */
 const pairTries = 20
+/** A balancer that checks every second notices within this time. With a server's --drain, the stop takes under 10 s. */
+const proxiedDelayMs = 3000
 const fields = { by: 'gateway' }
 
 export interface GatewayAddresses {
@@ -68,6 +71,11 @@ async function bindAny(
   }
 }
 
+function drainDelayOf({ drainDelayMs, serverDir }: GatewaySettings): number {
+  const { trustedProxies = [] } = followPublic(serverDir)() ?? {}
+  return drainDelayMs === 0 && trustedProxies.length > 0 ? proxiedDelayMs : drainDelayMs
+}
+
 /** Resolves when the gateway has stopped. Rejects if it cannot listen, or if the cluster cannot serve it. */
 export async function runGateway(
   settings: GatewaySettings,
@@ -98,9 +106,10 @@ export async function runGateway(
     }
     log.info('s3 gateway drains', { why: await stopped })
     // No load balancer sends requests to a gateway that was never ready.
-    if (wasReady && settings.drainDelayMs > 0) {
+    const delayMs = wasReady ? drainDelayOf(settings) : 0
+    if (delayMs > 0) {
       serving.retire()
-      await delay(settings.drainDelayMs)
+      await delay(delayMs)
     }
   } finally {
     await cleanups.run()

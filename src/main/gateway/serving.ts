@@ -1,6 +1,5 @@
 /** One process's share of a gateway: its client of the cluster and its S3 port. */
 
-import { parseRange } from '../../core/auth/ip-address.ts'
 import { copiesNeeded } from '../../core/meta/objects/acks.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import type { Site } from '../../core/s3/request/head.ts'
@@ -31,7 +30,7 @@ import { identityOf } from './identity.ts'
 import { listenObjects, type ObjectsPort } from './objects-port.ts'
 import { withProbes } from './probes.ts'
 import type { ServingSettings } from './settings.ts'
-import { followPublic } from '../server/endpoint/follow.ts'
+import { followProxies, followPublic } from '../server/endpoint/follow.ts'
 
 /** Memory for the chunks of uploads that are still arriving. About 17 uploads at once get chunks of full size. */
 const gatherBytes = 96 * 1024 * 1024
@@ -66,11 +65,6 @@ export type ServingOverrides = Partial<
     readonly allMetrics?: () => Promise<string>
   }
 
-function siteOf({ domains, trustedProxies }: ServingSettings): Site {
-  const ranges = trustedProxies.flatMap((text) => parseRange(text) ?? [])
-  return { domains, isTrustedProxy: (address) => ranges.some((contains) => contains(address)) }
-}
-
 function processOf(settings: ServingSettings, port: number, { worker }: LogFields): ProcessName {
   const { id, machine } = identityOf(settings, port)
   return { kind: 'gateway', id: worker === undefined ? id : `${id}/${worker}`, machine: machine?.name ?? '' }
@@ -104,7 +98,7 @@ async function listen(
   const limits = overrides.limits ?? new RequestLimits(env.clock)
   const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
   cleanups.add(() => accessLog?.flush())
-  const site = siteOf(settings)
+  const site: Site = { domains: settings.domains, isTrustedProxy: followProxies(published, settings.trustedProxies) }
   const access = new GatewayAccess(store, env.clock)
   const closing = new AbortController()
   const operations = [...s3Operations, ...minioOperations(env.clock, closing.signal)]

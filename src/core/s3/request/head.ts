@@ -77,14 +77,21 @@ function lastOf(list: string | undefined): string | undefined {
 }
 
 /** The nearest address that is not a trusted proxy. The client may have forged those before it. */
-function clientOf(forwardedFor: string | undefined, peer: string, { isTrustedProxy }: Site): string {
+function clientOf(forwardedFor: string | undefined, peer: string, isTrustedProxy: Site['isTrustedProxy']): string {
   if (forwardedFor === undefined) return peer
   const hops = forwardedFor.split(',').map((hop) => hop.trim().replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, '$1$2'))
   return hops.findLast((hop) => !isTrustedProxy(hop)) ?? hops[0] ?? peer
 }
 
-function forwardedTlsVersion(scheme: string, headers: HeaderValues): string | undefined {
-  return scheme.toLowerCase() === 'https' ? tlsVersionOf(lastOf(headers['x-forwarded-tls-version'])) : undefined
+type Sender = Pick<RequestHead, 'sourceIp' | 'isTls' | 'tlsVersion'>
+
+/** The client that a trusted proxy names. Where a header is missing, the proxy's own connection counts. */
+export function forwardedSender(proxy: Sender, headers: HeaderValues, isTrustedProxy: Site['isTrustedProxy']): Sender {
+  const sourceIp = clientOf(headers['x-forwarded-for'], proxy.sourceIp, isTrustedProxy)
+  const scheme = lastOf(headers['x-forwarded-proto'])
+  if (scheme === undefined) return { ...proxy, sourceIp }
+  const isTls = scheme.toLowerCase() === 'https'
+  return { sourceIp, isTls, tlsVersion: isTls ? tlsVersionOf(lastOf(headers['x-forwarded-tls-version'])) : undefined }
 }
 
 /** Throws InvalidURI, InvalidArgument or KeyTooLongError. */
@@ -99,7 +106,8 @@ export function readHead({ method, target, rawHeaders, from, isTls, tlsVersion }
   const path = decodePath(rawPath)
   const isProxied = site.isTrustedProxy(from)
   if (isProxied) headers['host'] = lastOf(headers['x-forwarded-host']) ?? headers['host']
-  const scheme = isProxied ? lastOf(headers['x-forwarded-proto']) : undefined
+  const peer = { sourceIp: from, isTls, tlsVersion }
+  const sender = isProxied ? forwardedSender(peer, headers, site.isTrustedProxy) : peer
   const hosted = bucketOfHost(headers['host'] ?? '', site.domains)
   const keyAt = hosted === undefined ? path.indexOf('/', 1) : 0
   const bucket = hosted ?? (keyAt < 0 ? path.slice(1) : path.slice(1, keyAt))
@@ -119,9 +127,9 @@ export function readHead({ method, target, rawHeaders, from, isTls, tlsVersion }
     bucket,
     key,
     isVirtualHost: hosted !== undefined,
-    sourceIp: isProxied ? clientOf(headers['x-forwarded-for'], from, site) : from,
-    isTls: scheme === undefined ? isTls : scheme.toLowerCase() === 'https',
-    tlsVersion: scheme === undefined ? tlsVersion : forwardedTlsVersion(scheme, headers),
+    sourceIp: sender.sourceIp,
+    isTls: sender.isTls,
+    tlsVersion: sender.tlsVersion,
   }
 }
 

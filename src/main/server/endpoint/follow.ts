@@ -1,5 +1,6 @@
 /** Lets the gateway and the console of a server follow the endpoint setting without a restart. */
 
+import { parseRange } from '../../../core/auth/ip-address.ts'
 import { type ClusterPublic, readClusterFile } from '../../local/cluster-file.ts'
 
 export const rereadMs = 1000
@@ -17,5 +18,22 @@ export function followPublic(dir: string | undefined): () => ClusterPublic | und
       // A damaged file must fail no request, so the last setting stays.
     }
     return current
+  }
+}
+
+/** Tests whether an address is a proxy of the current setting, or in one of the `fixed` ranges. */
+export function followProxies(
+  published: () => Pick<ClusterPublic, 'trustedProxies'> | undefined,
+  fixed: readonly string[] = [],
+): (address: string) => boolean {
+  const rangesOf = (texts: readonly string[] = []): ((address: string) => boolean)[] =>
+    [...fixed, ...texts].flatMap((text) => parseRange(text) ?? [])
+  let parsed: readonly string[] | undefined
+  let ranges = rangesOf()
+  return (address) => {
+    const texts = published()?.trustedProxies
+    if (texts !== parsed) ranges = rangesOf(texts)
+    parsed = texts
+    return ranges.some((contains) => contains(address))
   }
 }

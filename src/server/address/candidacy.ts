@@ -205,7 +205,8 @@ export class Candidacy {
     const priority = stands ? priorityOf(position, candidates.length, wasCutOff) : 0
     this.#unit.lease(tickMs + this.#gateway.patienceMs, priority, this.#phase !== 'serving')
     this.#peers.beat({ holds: this.#unit.holds, fitness: this.#fitness, source, advertisesTo: peers })
-    if (decision === 'hand-over')
+    // A hung unit cannot give the address up, so the gateway would shed its connections without end.
+    if (decision === 'hand-over' && !this.#unit.isHung)
       this.#handover ??= this.#handOver().catch((error: unknown) => this.#task.failed(error))
     this.#onChange()
   }

@@ -58,6 +58,10 @@ export class Unit {
     return this.canPause || this.#state === 'no-nft'
   }
 
+  get isHung(): boolean {
+    return this.#state === 'hung'
+  }
+
   get canPause(): boolean {
     return this.#state === 'ok'
   }

@@ -45,7 +45,8 @@ export function assemble(tree: string, nodeDirectory: string): void {
   const licences = [copyRuntime(nodeDirectory, join(tree, 'node')), copyDependencies(tree)]
   for (const file of programFiles()) {
     const content = readFileSync(join(checkout, file))
-    put(join(tree, file), content, content.toString('latin1', 0, 2) === '#!' ? 0o755 : 0o644)
+    const isScript = !file.endsWith('.js') && content.toString('latin1', 0, 2) === '#!'
+    put(join(tree, file), content, isScript ? 0o755 : 0o644)
     if (/^dist\/src\/web\/.*\.txt$/.test(file)) licences.push(`== The console's page ==\n\n${content.toString()}`)
   }
   const command = readFileSync(join(tree, 'bin/holdfast'), 'utf8')

@@ -209,7 +209,9 @@ export function finish(
 function printSchedule(scenario: string): void {
   const words = process.argv.slice(2).filter((word) => word !== '--schedule')
   const script = resolve(process.argv[1] ?? 'holdfast')
-  process.stdout.write(renderSchedule(scenario, [process.execPath, script, ...words], process.cwd()))
+  // A later installation deletes the directory of this release.
+  const command = script.startsWith('/opt/holdfast/releases/') ? ['/usr/bin/holdfast'] : [process.execPath, script]
+  process.stdout.write(renderSchedule(scenario, [...command, ...words], process.cwd()))
 }
 
 async function run(name: string, flags: DrillFlags): Promise<void> {

@@ -51,6 +51,8 @@ check_unused() {
 }
 
 check_installable() {
+  [ -z "$(find -H $home $home/releases -maxdepth 0 \( ! -user root -o ! -perm -005 -o -perm /022 \) 2>/dev/null)" ] ||
+    fail "root runs programs from $home, so it and $home/releases must belong to root and have the mode 755."
   check_unused
   has_sum "$release/SHA256SUMS" "$build" || check_space $home
 }
@@ -137,15 +139,20 @@ link_commands() {
   fi
 }
 
+# An enabled unit stays enabled when $1 becomes its file.
+move_wants() {
+  for link in /etc/systemd/system/*.wants/"${1##*/}"; do
+    if [ -L "$link" ]; then put_link "$1" "$link"; fi
+  done
+}
+
 unhide_units() {
   for unit in $units; do
     hiding=/etc/systemd/system/$unit
     if [ ! -f "$hiding" ]; then continue; fi
     if is_unedited "$hiding" "deploy/systemd/$unit"; then
       save "$hiding"
-      for link in /etc/systemd/system/*.wants/"$unit"; do
-        if [ -L "$link" ]; then put_link "$unit_directory/$unit" "$link"; fi
-      done
+      move_wants "$unit_directory/$unit"
       rm "$hiding"
     else
       say "warning: $hiding has your changes, and hides the package's unit. See: holdfast help package/from-npm"
@@ -213,6 +220,9 @@ restore_npm() {
     find $saved ! -type d | while IFS= read -r copy; do
       [ -e "${copy#"$saved"}" ] || mv -T "$copy" "${copy#"$saved"}"
     done
+    for unit in $units; do
+      if [ -f "/etc/systemd/system/$unit" ]; then move_wants "/etc/systemd/system/$unit"; fi
+    done
     say 'the command and the units of the npm install are back.'
   done
 }
@@ -234,6 +244,7 @@ purge_package() {
     [ -f "/etc/systemd/system/$unit" ] || rm -f /etc/systemd/system/*.wants/"$unit"
   done
   prune_except ''
+  rm -rf $saved $scratch $home/discarded
   rmdir $home/releases $home 2>/dev/null || [ ! -d $home ] || say "$home stays: it holds a running release or other files."
   reload_units
 }

@@ -116,7 +116,7 @@ describe('commands in messages, pages and deployment files', function () {
   it('the messages that a user of holdfast server can meet advise nothing that it rejects', async () => {
     const rejected = (file: SourceFile): string[] =>
       mentionsIn([file]).flatMap((one) =>
-        separateOnly(parser, file, one) ? `${one.place}: ${one.words.join(' ')}` : [],
+        !isForeign(one) && separateOnly(parser, file, one) ? `${one.place}: ${one.words.join(' ')}` : [],
       )
     expect(rejected({ path: 'src/core/meta/machines/a.ts', text: `f('give another --name')` })).to.have.length(1)
     expect(rejected({ path: 'src/meta/a.ts', text: `f('check --peers, or "holdfast meta add" it')` })).to.have.length(2)

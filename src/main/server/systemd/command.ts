@@ -55,7 +55,7 @@ async function tokenOf({ start, settings, state }: Setup, surroundings: Surround
   if (tokenFile === '-' || (isNeeded && tokenFile === undefined && !start.environment[tokenVariable])) {
     const entered = (await askSecret(surroundings, 'Join token (not shown): ')).trim()
     if (entered !== '') return formatToken(parseToken(entered, 'the token'))
-    const advice = 'run "sudo holdfast token create" on the cluster, and paste or pipe it into this command'
+    const advice = 'run "holdfast token create" on the cluster, and paste or pipe it into this command'
     throw new StoreError('USAGE', `a join needs a token: ${advice}`)
   }
   try {
@@ -164,6 +164,8 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   const uid = await prepare(setup).catch((error: unknown) => {
     throw isStoreError(error) ? error : ioError('prepare', 'this machine', error)
   })
+  for (const [name, value] of Object.entries(state.current.options))
+    if (!(name in settings.saved)) start.warn(`this command resets --${name}, which was ${String(value)}`)
   const { json, text } =
     (await keepRunning(setup, request)) ??
     (await startUnit(request, uid, { say, stopped: start.stopped }).catch(async (error: unknown) => {

@@ -29,7 +29,7 @@ function joinLines({ dir, saved, disks, s3Tls }: ServerSettings, address: string
     'Next, on each further machine:',
     `  sudo holdfast server ${flags.map(shellWord).join(' ')}`,
     ...(token === undefined
-      ? ['It asks for a token, which "sudo holdfast token create" prints here.']
+      ? ['It asks for a token. To print one, run here:', '  sudo holdfast token create']
       : ['It asks for this token, which gives full control and lasts 24 hours:', `  ${token}`]),
   ]
 }

@@ -18,6 +18,11 @@ interface Watcher {
   readonly stopped: Promise<unknown>
 }
 
+/** The server's advice names starts in the foreground. */
+function forUnit(message: string): string {
+  return message.replace(/"(holdfast server (?![^"]*--(?:restore|systemd))[^"]*)"/g, '"sudo $1 --systemd"')
+}
+
 /** For a server that could not report its error. */
 async function silentFailure(problem: string, sinceMs: number, { say }: Watcher): Promise<StoreError> {
   const flags = ['--output=cat', '--lines=20', `--since=@${Math.floor(sinceMs / 1000)}`]
@@ -31,7 +36,7 @@ export async function startUnit(request: SetupRequest, uid: number, watcher: Wat
   const seen: { last?: SetupReport; isStopped?: true } = {}
   watcher.stopped.then(() => (seen.isStopped = true)).catch(() => undefined)
   const close = await offerSetup({ path: setupSocketPath, uid }, request, (report) => {
-    if (report.kind === 'line') watcher.say(report.text)
+    if (report.kind === 'line') watcher.say(forUnit(report.text))
     else if (seen.last?.kind !== 'failed') seen.last = report
   })
   try {
@@ -44,7 +49,8 @@ export async function startUnit(request: SetupRequest, uid: number, watcher: Wat
       await sleep(pollMs)
       const { last, isStopped } = seen
       if (last?.kind === 'ready') return last
-      if (last?.kind === 'failed') throw new StoreError(last.code in errorTable ? last.code : 'INTERNAL', last.message)
+      if (last?.kind === 'failed')
+        throw new StoreError(last.code in errorTable ? last.code : 'INTERNAL', forUnit(last.message))
       if (isStopped) throw new StoreError('CANCELLED', 'interrupted')
       if (hasEnded) throw await silentFailure('the server ended before it was ready', sinceMs, watcher)
       if (last === undefined && waitedMs >= contactMs) {

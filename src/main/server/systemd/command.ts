@@ -33,7 +33,7 @@ import { checkSandbox, link, needsLink } from './paths.ts'
 import type { SetupRequest } from './setup-socket.ts'
 import { type Ready, startUnit } from './start-unit.ts'
 import { checkSystem, runProgram, serverUnit, serviceOwner, unitPid } from './system.ts'
-import { installUnits, requireMount } from './units.ts'
+import { allowLink, installUnits } from './units.ts'
 
 interface Setup {
   readonly start: Start
@@ -106,10 +106,9 @@ async function prepare({ start, settings, state, installed }: Setup): Promise<nu
     claims.map(({ path }) => path),
   )
   await giveTo(owner, claims)
-  if (isLinked) {
-    link(installed, await followLinks(dir))
-    requireMount('/', await followLinks(dir))
-  }
+  const target = await followLinks(dir)
+  if (target !== installed) allowLink('/', target)
+  if (isLinked) link(installed, target)
   for (const warning of installUnits('/')) start.warn(warning)
   await runProgram('systemctl', 'daemon-reload')
   // Unlike `enable`, this also replaces a link to a unit that has moved.

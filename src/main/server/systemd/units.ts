@@ -70,8 +70,8 @@ export function installUnits(root: string): string[] {
   })
 }
 
-/** systemd does not follow the link to the data directory when it orders the mounts. */
-export function requireMount(root: string, dir: string): void {
-  const text = `[Unit]\nRequiresMountsFor=${JSON.stringify(dir).replaceAll('%', '%%')}\n`
-  install(join(root, localUnits, `${serverUnit}.service.d/data-mount.conf`), marked(text), 0o644)
+/** systemd does not follow the link to the data directory when it orders the mounts, and StateDirectory= refuses it. */
+export function allowLink(root: string, dir: string): void {
+  const text = `[Unit]\nRequiresMountsFor=${JSON.stringify(dir).replaceAll('%', '%%')}\n[Service]\nStateDirectory=\n`
+  install(join(root, localUnits, `${serverUnit}.service.d/data-link.conf`), marked(text), 0o644)
 }

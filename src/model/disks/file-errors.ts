@@ -14,6 +14,8 @@ export function isFull(error: unknown): boolean {
 export function fileError(error: unknown, doing: string): StoreError {
   const full = isFull(error)
   const reason = error instanceof Error ? error.message : String(error)
-  const advice = full ? 'free some space or use another disk' : 'check the directory and its permissions'
+  const isOfDrive = ['EIO', 'EROFS', 'ENODEV', 'ENXIO'].includes(systemCode(error) ?? '')
+  const check = isOfDrive ? 'check the drive and its mount' : 'check the directory and its permissions'
+  const advice = full ? 'free some space or use another disk' : check
   return new StoreError(full ? 'NO_SPACE' : 'IO', `${doing}: ${reason}; ${advice}`, { cause: error })
 }

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { clusterDirDefault } from '../local/cluster-file.ts'
 
-const installedDefault = '/var/lib/holdfast'
+export const installedDefault = '/var/lib/holdfast'
 const unit = 'systemd/system/holdfast-server.service'
 const dataFlag = /--data[= ]\s*(?:"([^"]+)"|'([^']+)'|([^\s"']+))/g
 

@@ -94,10 +94,10 @@ requires('minio').describe('long: the originals and machines of a restore from t
   requires('setpriv', { root: process.geteuid?.() === 0 }).it(
     "run by root, leaves all files to the directory's owner",
     async () => {
-      const { dir, host, port } = machine('owned')
+      const { dir, disk, host, port } = machine('owned')
       const user = 54_321
       chmodSync(machine.path(''), 0o755)
-      mkdirSync(dir, { recursive: true })
+      for (const path of [dir, disk]) mkdirSync(path, { recursive: true })
       chownSync(dir, user, 0)
       const words = [
         'server',
@@ -105,6 +105,8 @@ requires('minio').describe('long: the originals and machines of a restore from t
         ...earlier,
         '--data',
         dir,
+        '--disk',
+        disk,
         '--listen',
         host,
         '--port',
@@ -114,6 +116,7 @@ requires('minio').describe('long: the originals and machines of a restore from t
       const command = ['--securebits=+no_setuid_fixup', process.execPath, cliPath, ...words]
       const { stdout } = await succeeds(spawnProgram('setpriv', command, { env: site.peer.environment }).ended)
       expect(stdout).to.include(`sudo -u '#${user}'`)
+      expect(statSync(disk).uid).to.equal(user)
       const names = readdirSync(dir, { recursive: true, encoding: 'utf8' })
       expect(names.filter((name) => statSync(join(dir, name)).uid !== user)).to.eql([])
     },

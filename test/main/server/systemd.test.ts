@@ -2,6 +2,7 @@
 
 import {
   appendFileSync,
+  chownSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -14,10 +15,11 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { planOwnership, type Wanted } from '../../../src/main/server/systemd/ownership.ts'
+import { giveEmptyDisks, planOwnership, type Wanted } from '../../../src/main/server/systemd/ownership.ts'
 import { askSetup, offerSetup } from '../../../src/main/server/systemd/setup-socket.ts'
 import { installUnits } from '../../../src/main/server/systemd/units.ts'
 import { openSavedState } from '../../../src/main/server/state-files.ts'
+import { requires } from '../../support/requires.ts'
 
 describe('setup under systemd', () => {
   const uid = process.getuid?.() ?? 0
@@ -54,6 +56,17 @@ describe('setup under systemd', () => {
     writeFileSync(join(root, 'lib/systemd/system/holdfast-server.service'), '')
     expect(installUnits(root).join()).to.include('holdfast-smart.service has local changes')
     expect([unit('server'), unit('smart')].map(existsSync)).to.deep.equal([false, true])
+  })
+
+  requires({ root: uid === 0 }).it("gives only root's empty disks to the owner of a restore's directory", async () => {
+    const [dir, empty, occupied, others] = [join(root, 'data'), join(root, 'a'), join(root, 'b'), join(root, 'c')]
+    for (const path of [dir, join(empty, 'lost+found'), join(occupied, 'mine'), others])
+      mkdirSync(path, { recursive: true })
+    chownSync(dir, 54_321, 0)
+    chownSync(others, 54_322, 0)
+    await giveEmptyDisks(dir, [empty, occupied, others, join(root, 'absent')])
+    expect([empty, occupied, others].map((path) => statSync(path).uid)).to.deep.equal([54_321, 0, 54_322])
+    expect(existsSync(join(root, 'absent'))).to.equal(false)
   })
 
   it('claims an empty disk only if the command names it and it is no bare mount point', async () => {

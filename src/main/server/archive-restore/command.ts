@@ -4,6 +4,7 @@
  * Invariants: it only reads the store. It replaces no cluster and no used disk. Repeating the command continues it.
  */
 
+import { resolve as resolvePath } from 'node:path'
 import { refillPoint } from '../../../archive/restore/refill-point.ts'
 import { choosePoint } from '../../../archive/store/choose-point.ts'
 import { openArchive } from '../../../archive/store/open.ts'
@@ -13,7 +14,7 @@ import { readArchiveAccess } from '../../../cli/archive/access.ts'
 import { plural } from '../../../cli/format.ts'
 import { WorkReporter } from '../../../cli/tasks/work.ts'
 import { masterKeyVariable, readMasterKeys } from '../../../config/secrets.ts'
-import { choiceOf, type ConfigValues, switchOf, textOf } from '../../../config/values.ts'
+import { choiceOf, type ConfigValues, listOf, switchOf, textOf } from '../../../config/values.ts'
 import { zlibCompressor } from '../../../drivers/archive/compressor.ts'
 import { nodeCrypto } from '../../../drivers/system/crypto.ts'
 import { masterKeyCheck } from '../../../model/access/key-ring.ts'
@@ -33,6 +34,7 @@ import { withOwnClient } from '../own-client.ts'
 import { directoryOf, optional } from '../settings.ts'
 import { checkUnusedDirectory } from '../setup/init.ts'
 import { becomeOwner } from '../setup/restore.ts'
+import { giveEmptyDisks } from '../systemd/ownership.ts'
 import { loadPoint, type Source, sourceName } from './load.ts'
 import { choiceLines, type Outcome, resultText, startCommand } from './text.ts'
 
@@ -147,6 +149,10 @@ export async function restoreFromArchive(
     throw new StoreError('USAGE', `--from needs the master key: give --master-key-file or ${masterKeyVariable}`)
   // The directory's owner may be unable to read the key file.
   const values = without(start.values, 'master-key-file')
+  await giveEmptyDisks(
+    dir,
+    (optional(values, 'disk', listOf) ?? []).map((path) => resolvePath(path)),
+  )
   becomeOwner(dir)
   await lockDirectory(await followLinks(dir))
   const checked = await checkStart(values, environment)

@@ -6,6 +6,7 @@ import { shellWord } from '../../../base/shell-word.ts'
 import { plural, showBytes, showName, showTime } from '../../../cli/format.ts'
 import { placeName } from '../../../model/archive/spec.ts'
 import type { JobName } from '../../../model/replication/jobs.ts'
+import { installedDefault } from '../../discovery/candidates.ts'
 import { typedCommand } from '../../process/typed-command.ts'
 import { type Source, sourceName } from './load.ts'
 
@@ -48,6 +49,7 @@ const isBySudo = process.geteuid?.() === 0 || process.env['SUDO_UID'] !== undefi
 
 /** A start as root would leave files that the owner cannot read. */
 export function startCommand(dir: string): string {
+  if (isBySudo && dir === installedDefault) return `sudo ${typedCommand()} server --systemd`
   const uid = process.geteuid?.() ?? 0
   return `${isBySudo && uid !== 0 ? `sudo -u '#${uid}' ` : ''}${typedCommand()} server --data ${shellWord(dir)}`
 }
@@ -94,7 +96,7 @@ function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: 
     ],
   ].filter((step) => step !== false)
   return [
-    'Start this machine, or its systemd unit:',
+    'Start this machine:',
     `  ${startCommand(dir)}`,
     ...steps.flatMap(([text = '', command]) => [text, `  ${command}`]),
   ]

@@ -116,3 +116,17 @@ export async function giveTo({ uid, gid }: Owner, claims: readonly Claim[]): Pro
     lchownSync(path, uid, gid)
   }
 }
+
+/** For a command of root that goes on as the owner of `dir`. The package creates that directory, but new drives belong to root. */
+export async function giveEmptyDisks(dir: string, disks: readonly string[]): Promise<void> {
+  const owner = statSync(dir, { throwIfNoEntry: false })
+  if (owner === undefined || owner.uid === 0 || process.geteuid?.() !== 0) return
+  const claims: Claim[] = []
+  for (const disk of await inspectDisks(await createDisksEnv(), { dir, disks })) {
+    // The checks of the start report every other disk.
+    if (disk.state !== 'new' || disk.problem !== undefined || isWithin(disk.path, dir)) continue
+    const path = await followLinks(disk.path)
+    if (ownerOf(path) === 0 && entriesOf(path).length === 0) claims.push({ path, names: [] })
+  }
+  await giveTo(owner, claims)
+}

@@ -39,7 +39,7 @@ const otherVariables = [
   ...serverVariables,
 ]
 /** The tests and benchmarks read these, and the processes that they start inherit them. */
-const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR']
+const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR', 'HOLDFAST_SMALL_LEVELDB']
 
 /** `gc-grace` becomes `HOLDFAST_GC_GRACE`. */
 export function environmentName(option: string): string {

@@ -16,6 +16,7 @@ import { checkLevel, Damage } from './check.ts'
 import { copyTables } from './copy-tables.ts'
 import { LevelFlusher } from './flush.ts'
 import { Lookups } from './lookups.ts'
+import { memoryOptions } from './memory.ts'
 import { repairLevel } from './repair.ts'
 import { findCorruption } from './corruption-scan.ts'
 import { UncheckedTables } from './tables/unchecked.ts'
@@ -187,8 +188,6 @@ export interface LevelOptions {
   readonly isVerified?: (name: string) => boolean
 }
 
-const writeBufferBytesDefault = 8 * 1024 * 1024
-
 /**
  * Tests the lock of `name` by opening an empty store whose LOCK links to it. LevelDB has no lock API, and opening a
  * damaged store can abort the process (a compaction assertion on key order).
@@ -247,8 +246,7 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
       const db: Database = new Level(location, {
         keyEncoding: 'view',
         valueEncoding: 'view',
-        cacheSize: 16 * 1024 * 1024,
-        writeBufferSize: options.writeBufferBytes ?? writeBufferBytesDefault,
+        ...memoryOptions(options.writeBufferBytes),
         maxOpenFiles: options.openFiles ?? openFilesMax,
       })
       try {

@@ -15,6 +15,7 @@ import { StoreError } from '../../../model/errors.ts'
 import type { Kv, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
 import { createLevelFactory } from '../kv.ts'
 import { Lookups } from '../lookups.ts'
+import { memoryVariables } from '../memory.ts'
 import { decodeError, type Item, type Order, pack, type Reply, type Request, unpack } from './messages.ts'
 
 interface Call {
@@ -40,7 +41,7 @@ class IndexThread {
       workerData: [tmpdir(), '/var/tmp', process.env['STATE_DIRECTORY'] ?? []].flat(),
       // Without these two, each thread would load the operator's preloaded modules.
       execArgv: [],
-      env: {},
+      env: memoryVariables(),
       resourceLimits: { maxYoungGenerationSizeMb: 3 },
     })
     this.#worker.on('message', (reply: Reply | 'shared') => {

@@ -134,10 +134,11 @@ export const runbooks: readonly Runbook[] = [
   ...['usage', 'usage **'].map((pattern): Runbook => [pattern, { by: 'test/long/s3/usage.test.ts' }]),
   ['storage --config **', { by: 'test/long/security/securing.test.ts' }],
   ...['s3', 's3 **'].map((pattern): Runbook => [pattern, { by: 'test/long/s3/gateway.test.ts' }]),
+  ['address **', { by: 'test/long/endpoint/public-url.test.ts' }],
   ['watch', { by: 'test/cli/data/watch.test.ts' }],
   ['mb * --profile *', { by: 'test/long/replication/replication.test.ts' }],
   ['watch **', { by: 'test/cli/data/watch.test.ts' }],
-  ...['bucket', 'bucket **', 'revert', 'revert **', 'share **'].map(
+  ...['bucket', 'bucket **', 'revert', 'revert **', 'share', 'share **'].map(
     (pattern): Runbook => [pattern, { by: 'test/cli/data/versions.test.ts' }],
   ),
   ...['replicator', 'replicator **', 'webhook **'].map(

@@ -15,6 +15,9 @@ import { activeEndpoint } from './stored.ts'
 
 type EndpointCalls = Pick<MetaCalls, 'getEndpoint' | 'checkEndpoint' | 'setEndpoint'>
 
+/** A server that has just stopped does not count as down yet, and would use up the whole time of an action. */
+const pingMs = 8000
+
 function requireServers(deps: HandlerDeps): string[] {
   requireLeader(deps)
   requireVersion(endpointVersion, deps.machine.cluster()?.version)
@@ -33,7 +36,9 @@ function askServers<Action extends 'checkEndpoint' | 'awaitEndpoint'>(
   const down = deps.control.current?.processes.down().map(({ name }) => name) ?? []
   const ask = async (name: string): Promise<readonly [string, ActionOutput<Action> | undefined]> => {
     try {
-      return [name, down.includes(name) ? undefined : await deps.machineRequests?.ask(name, action, input)]
+      if (down.includes(name)) return [name, undefined]
+      await deps.machineRequests?.ask(name, 'ping', null, pingMs)
+      return [name, await deps.machineRequests?.ask(name, action, input)]
     } catch (error) {
       if (isStoreError(error) && (error.code === 'CONDITION_FAILED' || error.code === 'TIMEOUT'))
         return [name, undefined]

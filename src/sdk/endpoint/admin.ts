@@ -17,8 +17,8 @@ import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { EndpointAdmin, EndpointChange, EndpointStatus } from './types.ts'
 
-/** The leader waits 20 s for the machines. */
-const attemptMs = 25_000
+/** The leader waits up to 28 s for the machines. */
+const attemptMs = 33_000
 const holderMs = 15_000
 const pollMs = 250
 

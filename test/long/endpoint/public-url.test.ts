@@ -31,9 +31,10 @@ async function consoleLink(machine: TestMachine, headers: Record<string, string>
     machine,
     '/api/object/share',
     { ...headers, cookie },
-    { bucket: 'photos', key: 'k', seconds: 60 },
+    { bucket: 'photos', key: 'k', seconds: '60' },
   )
-  return JSON.parse(text).url ?? text
+  expect(JSON.parse(text), text).to.have.property('url')
+  return JSON.parse(text).url
 }
 
 async function expectLink(machine: TestMachine, link: string, origin: string): Promise<void> {

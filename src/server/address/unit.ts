@@ -15,6 +15,8 @@ const problems: Readonly<Record<string, string>> = {
   'no-keepalived': 'keepalived is not installed: run "sudo apt install keepalived"',
   'no-ip': 'the program ip is not installed: run "sudo apt install iproute2"',
   'no-nft': 'nft is not installed, so a handover can fail requests: run "sudo apt install nftables"',
+  'no-privileges':
+    'the service holdfast-address may not change the network: give its container CAP_NET_ADMIN and CAP_NET_RAW',
   'no-interface': 'its interface on the network of the address is down',
   'in-use': 'the address belongs to this machine or to its router: choose another one',
   'keepalived-failed': 'keepalived has ended: see "journalctl -u holdfast-address"',

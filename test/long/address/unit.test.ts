@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
+import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect } from 'chai'
@@ -25,8 +26,8 @@ class Side {
     this.machine = machine
   }
 
-  async start(): Promise<void> {
-    this.unit = startUnit(this.machine)
+  async start(unit = startUnit(this.machine)): Promise<void> {
+    this.unit = unit
     await until('the unit listens', () => this.connect().then(() => true), waitMs)
   }
 
@@ -167,6 +168,14 @@ for (const [family, prefix, suffix] of [
       await a.ask(`${want(1, 2)}\nlease 99000 100 0`, /^state 1/)
       a.socket.destroy()
       await untilHas(a, false)
+    })
+
+    it('says so if it may not change the network', async () => {
+      a.unit.signal('SIGTERM')
+      await a.unit.ended
+      const unit = [resolve('deploy/holdfast-address'), 'run', '/run/holdfast-address']
+      await a.start(a.machine.spawn(['setpriv', '--bounding-set=-net_admin', ...unit]))
+      await a.ask('lease 100 0 0', /no-privileges/)
     })
   })
 }

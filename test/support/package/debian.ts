@@ -119,7 +119,7 @@ export class Debian {
       ip -4 address flush dev eth0; ip address add ${this.address}/24 dev eth0
       SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 exec systemd-nspawn --boot --directory "$0" --machine ${this.machine.name} \
         --register=no --keep-unit --network-namespace-path=/proc/1/ns/net --resolv-conf=off --timezone=off \
-        --link-journal=no --console=read-only --rlimit=NOFILE=1024:$(ulimit -Hn)`
+        --capability=CAP_NET_ADMIN,CAP_IPC_LOCK --link-journal=no --console=read-only --rlimit=NOFILE=1024:$(ulimit -Hn)`
     const nspawn = this.machine.spawn(['sh', '-ec', script, this.#root, this.#cgroup])
     this.#nspawn = nspawn
     while (nspawn.isRunning && (this.#systemd = systemdBelow(nspawn.child.pid!)) === undefined) await sleep(100)

@@ -71,7 +71,7 @@ export const metricTable = {
   ),
   holdfast_certificate_warning_timestamp_seconds: gauge(
     'all',
-    'When 30 days or a quarter of the lifetime are left, whichever is less, as Unix time: cluster, ca, https or client-ca.',
+    'When 30 days or a quarter of the lifetime are left, whichever is less, as Unix time: cluster, ca, https, installed or client-ca.',
     'certificate',
   ),
   holdfast_security_mode: gauge('all', '1 for the active security mode of the node, 0 for the others.', 'mode'),

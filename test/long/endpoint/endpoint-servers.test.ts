@@ -97,7 +97,7 @@ async function useConsole(endpoint: string, uploadBytes: number): Promise<void> 
 
   const [key, body] = [new URL(endpoint).hostname, content(1, uploadBytes)]
   textOf(await send({ method: 'PUT', path: `/api/upload?bucket=${bucket}&key=${key}`, body }))
-  const share = { method: 'POST', path: '/api/object/share', body: JSON.stringify({ bucket, key, seconds: 600 }) }
+  const share = { method: 'POST', path: '/api/object/share', body: JSON.stringify({ bucket, key, seconds: '600' }) }
   const { origin, host, pathname, search } = new URL((JSON.parse(textOf(await send(share))) as { url: string }).url)
   expect(origin).to.equal('https://s3.example.com')
   const shared = await target
@@ -158,6 +158,13 @@ async function untilChecked(state: 'in' | 'out', names = ['g1', 'g2', 'g3']): Pr
   )
 }
 
+async function withPortClosed(number: number, port: number, work: () => Promise<void>): Promise<void> {
+  const { machine } = site.machine(number)
+  const chain = 'add table ip wall; add chain ip wall in { type filter hook input priority 0; }'
+  await machine.run(`nft '${chain}; add rule ip wall in tcp dport ${port} reject with tcp reset'`)
+  await work().finally(() => machine.run('nft delete table ip wall'))
+}
+
 function failureTests(): void {
   it('fails no request while a server restarts', async () => {
     await whileWriting(async () => {
@@ -169,15 +176,25 @@ function failureTests(): void {
   })
 
   it('takes out a gateway that is ready, but whose S3 port is closed by a firewall', async () => {
-    const { machine } = site.machine(3)
-    await machine.run(
-      `nft 'add table ip wall; add chain ip wall in { type filter hook input priority 0; }; add rule ip wall in tcp dport 7480 reject with tcp reset'`,
-    )
-    await untilChecked('out', ['g3'])
-    await site.untilProbe('readyz', ['10.0.0.3:8480'])
-    await whileWriting(async () => undefined)
-    await machine.run('nft delete table ip wall')
+    await withPortClosed(3, 7480, async () => {
+      await untilChecked('out', ['g3'])
+      await site.untilProbe('readyz', ['10.0.0.3:8480'])
+      await whileWriting(async () => undefined)
+    })
     await untilChecked('in')
+  })
+
+  it('gives a browser a session while any one console is gone', async () => {
+    const hasSession = async (page: string): Promise<boolean> => {
+      const request = (await logIn(page, target.key))({ method: 'GET', path: '/api/session' })
+      return textOf(await target.client(page).send(request)).includes('"admin"')
+    }
+    for (const number of [1, 2, 3]) {
+      await withPortClosed(number, 7490, async () => {
+        for (const one of Object.values(endpoints))
+          await until(`a session at ${one}`, () => hasSession(`${one}:8443`), waitMs)
+      })
+    }
   })
 
   it('fails its checks and its requests with the CA of another cluster', async () => {
@@ -215,7 +232,8 @@ requires(...siteRequirements(), ...balancerKinds.flatMap(requirementsOf), 'nft')
     })
     afterEach(function () {
       if (this.currentTest?.state !== 'failed') return
-      for (const { machine } of balancers) for (const { output } of machine.programs) console.log(output.slice(-1200))
+      const running = balancers.flatMap(({ machine }) => machine.programs).filter(({ isRunning }) => isRunning)
+      for (const { output } of running) console.log(output.slice(-1200))
     })
     after(async () => {
       for (const client of clients) client.destroy()

@@ -44,7 +44,12 @@ requires(...packageNeeds).describe('npm run package', () => {
       ...names,
     )
     const licences = readFileSync(join(tree, 'licences.txt'), 'utf8')
-    const expected = [...names.map((name) => `== ${name} `), 'Node.js contributors', 'LevelDB Authors', 'preact']
+    const expected = [
+      ...names.map((name) => `== ${name} `),
+      'Node.js contributors',
+      'LevelDB Authors',
+      readFileSync('node_modules/preact/LICENSE', 'utf8'),
+    ]
     expect(expected.filter((text) => !licences.includes(text))).to.deep.equal([])
   })
 
@@ -55,7 +60,8 @@ requires(...packageNeeds).describe('npm run package', () => {
     )
     const trace = readFileSync(join(out, 'trace'), 'utf8')
     expect(trace).to.include('"/etc/ssl/openssl.cnf"').and.include('"/etc/ssl/certs"').and.not.include(nodeDirectory)
-    const search = 'grep -rlF -e "$1" -e "$2" -e "$PWD" "$tree" || [ $? = 1 ]'
+    // A code cache holds its script's former name, which V8 replaces when it loads the cache.
+    const search = 'grep -rlF --exclude "*.cache" -e "$1" -e "$2" -e "$PWD" "$tree" || [ $? = 1 ]'
     expect(await shell(search, realpathSync(nodeDirectory), `${process.cwd()}/dist/`)).to.equal('')
   })
 

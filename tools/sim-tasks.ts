@@ -44,6 +44,7 @@ export interface Task {
   readonly migration?: boolean | undefined
   readonly recovery?: boolean | undefined
   readonly alerts?: boolean | undefined
+  readonly roll?: boolean | undefined
   readonly growth?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
@@ -126,6 +127,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     members: task.members,
     recovery: task.recovery === true ? { crypto: nodeCrypto } : undefined,
     alerts: task.alerts === true ? { crypto: nodeCrypto } : undefined,
+    roll: task.roll === true ? { crypto: nodeCrypto } : undefined,
     archive: task.archive === true ? { crypto: nodeCrypto } : undefined,
     migration: task.migration === true ? { crypto: nodeCrypto } : undefined,
   }

@@ -67,6 +67,7 @@ cluster level only:
   --migration       migrate a bucket from an S3 store that changes and fails, with crashes
   --recovery        one or three servers with rollbacks, damaged files and restores; the operator follows their advice
   --alerts          one to five servers; a failure must cause one alert within 90 s, and a planned restart none
+  --roll            one to four servers; rolling upgrades with broken releases, interruptions and further failures
   --space           overwrite and fill small disks, with downloads and backups; adds the fault wrong-clock
   --sites           run two sites with all features drawn at random; its faults are ${faultsOfSites.join(', ')}`
 
@@ -108,6 +109,7 @@ function parseFlags(args: string[]) {
         partitions: { type: 'boolean' },
         recovery: { type: 'boolean' },
         alerts: { type: 'boolean' },
+        roll: { type: 'boolean' },
         growth: { type: 'boolean' },
         members: { type: 'boolean' },
         archive: { type: 'boolean' },
@@ -169,6 +171,7 @@ const clusterOptions = [
   'migration',
   'recovery',
   'alerts',
+  'roll',
   'space',
 ] as const
 
@@ -186,7 +189,16 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
-  for (const scenario of ['partitions', 'growth', 'members', 'migration', 'recovery', 'alerts', 'archive'] as const) {
+  for (const scenario of [
+    'partitions',
+    'growth',
+    'members',
+    'migration',
+    'recovery',
+    'alerts',
+    'roll',
+    'archive',
+  ] as const) {
     const others = clusterOptions.filter((name) => name !== scenario)
     if (flags[scenario] === true) refuse(others, `--${scenario}`)
   }
@@ -231,6 +243,7 @@ function settingsOf(flags: Flags): Settings {
       partitions: flags.partitions,
       recovery: flags.recovery,
       alerts: flags.alerts,
+      roll: flags.roll,
       growth: flags.growth,
       members: flags.members,
       archive: flags.archive,
@@ -264,9 +277,16 @@ function repeatLine(task: Task, replay: string | undefined): string {
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
     if (
-      ![task.partitions, task.growth, task.members, task.migration, task.recovery, task.alerts, task.archive].includes(
-        true,
-      )
+      ![
+        task.partitions,
+        task.growth,
+        task.members,
+        task.migration,
+        task.recovery,
+        task.alerts,
+        task.roll,
+        task.archive,
+      ].includes(true)
     )
       parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
@@ -281,6 +301,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
     if (task.migration === true) parts.push('--migration')
     if (task.recovery === true) parts.push('--recovery')
     if (task.alerts === true) parts.push('--alerts')
+    if (task.roll === true) parts.push('--roll')
     if (task.space === true) parts.push('--space')
     if (task.sites === true) parts.push('--sites')
   }

@@ -43,6 +43,12 @@ export interface Surroundings {
   ) => Promise<ArchivePoints>
   /** The variables that `holdfast env` prints. */
   readonly clientVariables?: (options: CommonOptions) => Promise<Readonly<Record<string, string>>>
+  /** Chooses the release of the server in `dir`. `clusterVersionAt` gives 0 if the cluster does not answer. */
+  readonly useRelease?: (
+    release: string,
+    dir: string | undefined,
+    clusterVersionAt: (dir: string) => Promise<number>,
+  ) => Promise<void>
   /** Default: the environment of this process. */
   readonly environment?: Environment
   readonly stdout: Terminal

@@ -16,6 +16,8 @@ export const s3EndpointVariable = 'HOLDFAST_S3_ENDPOINT'
 export const serverSearchVariable = 'HOLDFAST_SERVER_SEARCH'
 /** The cores that `holdfast server` plans for, in place of those that it finds. */
 export const coresVariable = 'HOLDFAST_CORES'
+/** bin/holdfast-launch sets it to the pid of the server. */
+export const launchedVariable = 'HOLDFAST_LAUNCHED'
 /** The signing secret for `holdfast webhook add`. */
 export const webhookSecretVariable = 'HOLDFAST_WEBHOOK_SECRET'
 /** The directory of the Unix sockets between the processes of one machine, or `off`. */
@@ -26,6 +28,7 @@ const otherVariables = [
   'HOLDFAST_PROFILE',
   serverSearchVariable,
   coresVariable,
+  launchedVariable,
   socketDirectoryVariable,
   caVariable,
   accessKeyVariable,

@@ -187,6 +187,7 @@ class Node implements MetaNode {
         rotation: this.#rotation,
         endpointReports: this.#enrollment.endpointReports,
         machineRequests: this.#enrollment.requests,
+        releases: this.#enrollment.releases,
         meter: this.#meter,
       }),
     )

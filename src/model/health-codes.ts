@@ -11,6 +11,7 @@ import { diskHealthCodes } from './disks/disk-codes.ts'
 import { machineCodes } from './disks/machine-codes.ts'
 import { spaceCodes } from './disks/space-codes.ts'
 import { drillCodes } from './drills/drill-codes.ts'
+import { releaseCodes } from './releases/release-codes.ts'
 import { taskCodes } from './tasks/task-codes.ts'
 import { endpointCodes } from './endpoint/codes.ts'
 
@@ -158,6 +159,7 @@ export const healthCodes = {
   },
   ...machineCodes,
   ...drillCodes,
+  ...releaseCodes,
   ...spaceCodes,
   ...taskCodes,
   ...addressCodes,

@@ -13,7 +13,7 @@ import type { WriteConcern } from '../model/states.ts'
 import type { ProcessName } from '../model/tasks/tasks.ts'
 import type { Env } from '../ports/env.ts'
 import { createAccess } from './access/access.ts'
-import { createAdmin } from './admin/admin.ts'
+import { createAdmin, withVersionErrors } from './admin/admin.ts'
 import { createErasure } from './admin/erasure.ts'
 import { FollowerReadClient } from './meta/follower-reads.ts'
 import { reportOwnTasks } from './tasks/admin.ts'
@@ -42,7 +42,7 @@ import { Leases } from './write/leases.ts'
 import { type MetaCaller, routeCalls } from './meta/calls.ts'
 import type { MemberAddresses } from './meta/member-addresses.ts'
 import { MetaClient, type MetaTimes, metaTimesDefault } from './meta/session.ts'
-import { Objects } from './objects.ts'
+import { Objects, type ObjectDeps } from './objects.ts'
 import { checkAddress, checkWholeNumber } from './call/validate.ts'
 import { Placements } from './write/placements.ts'
 import { PutLimiter } from './write/put-limiter.ts'
@@ -56,6 +56,7 @@ import type { ObjectPort } from './volumes/object-port.ts'
 import { storeObjects } from './volumes/store-objects.ts'
 import { createVolumes } from './volumes/volumes.ts'
 import { testWrites } from './admin/write-test.ts'
+import { createReleasesAdmin } from './releases/admin.ts'
 import type { WanLink } from './wan/wan-link.ts'
 import type { RenewingKey } from './roles/renewing-key.ts'
 
@@ -208,11 +209,20 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     erasure: createErasure(env, meta, upload.version),
     chunks: createChunks(deps),
     usage: createUsage(env, meta),
-    admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
+    admin: adminOf(deps, options.meta, () => store),
     access: createAccess(env, meta),
     close: () => (closing ??= closeAll()),
   }
   return store
+}
+
+function adminOf(deps: ObjectDeps, addresses: readonly string[], store: () => Store): Store['admin'] {
+  const { env, meta } = deps.upload
+  return {
+    ...createAdmin(env, meta, addresses),
+    testWrites: (limited = {}) => testWrites(deps, limited),
+    releases: createReleasesAdmin(env, withVersionErrors(meta), store),
+  }
 }
 
 function metaTimesOf(retryMs: number, { wan }: ClientOptions): MetaTimes {

@@ -220,6 +220,8 @@ export const metaCalls = {
   listRequestLimits: other('ListRequestLimits', 'leader', 'holdfast:ReadAccess', v1.Empty, v1.RequestLimitList),
   drillStatus: other('DrillStatus', 'leader', 'holdfast:Monitor', v1.Empty, v1.DrillStatusReply),
   directDrill: other('DirectDrill', 'leader', 'holdfast:Operate', v1.DirectDrillRequest, v1.DirectDrillReply),
+  listReleases: other('ListReleases', 'leader', 'holdfast:Monitor', v1.Empty, v1.ListReleasesReply),
+  directRoll: other('DirectRoll', 'leader', 'holdfast:Operate', v1.DirectRollRequest, v1.DirectRollReply),
   scrubStatus: other('ScrubStatus', 'leader', 'holdfast:Monitor', v1.Empty, v1.ScrubStatusReply),
   directScrub: other('DirectScrub', 'leader', 'holdfast:Operate', v1.DirectScrubRequest, v1.DirectScrubReply),
   repairStatus: other('RepairStatus', 'leader', 'holdfast:Monitor', v1.Empty, v1.RepairStatusReply),

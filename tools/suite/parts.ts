@@ -59,6 +59,7 @@ const scenarioSeeds = {
   space: 3,
   recovery: 6,
   alerts: 6,
+  roll: 2,
   archive: 2,
 } as const
 const mutantShards = 8
@@ -314,6 +315,7 @@ function longParts(inputs: Inputs): Part[] {
     ...swarmParts(14, 'space'),
     ...swarmParts(500, 'recovery'),
     ...swarmParts(100, 'alerts'),
+    ...swarmParts(50, 'roll'),
     ...swarmParts(50, 'archive'),
   ]
 }

@@ -5,9 +5,10 @@ import { bareSizeWarning, parseBytes } from '../../config/units.ts'
 import { StoreError } from '../../model/errors.ts'
 import { adviceOnEvidence, showEvidence } from '../../model/history/evidence.ts'
 import { quote } from '../../model/names.ts'
-import type { DeletesStatus, QuotaEntry, VersionStatus } from '../../sdk/api/admin-types.ts'
+import type { DeletesStatus, QuotaEntry } from '../../sdk/api/admin-types.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showTime, table } from '../format.ts'
+import { addUpgrade } from './upgrade.ts'
 
 /** `10GiB` in bytes, `none` as 0. Throws USAGE. */
 export function parseSize(text: string, option: string): number {
@@ -100,49 +101,6 @@ function addQuota(program: Command, surroundings: Surroundings): void {
     )
     .action((bucket: string | undefined, flags: QuotaFlags) =>
       runWithStore(surroundings, flags, (run) => setQuota(run, bucket, flags)),
-    )
-}
-
-function adviseVersion({ version, possible, nodes }: VersionStatus): string {
-  if (possible > version) {
-    return `every node supports version ${possible}: "holdfast upgrade --yes" activates it. This cannot be undone: binaries that do not support it will no longer start.`
-  }
-  const unheard = nodes.filter((node) => node.versionMax === 0).map((node) => node.id)
-  if (unheard.length > 0)
-    return `the supported version of ${unheard.join(', ')} is unknown: start any stopped nodes and try again`
-  return 'it is the highest version that every node supports: nothing to do'
-}
-
-function showVersions(status: VersionStatus): string {
-  const rows = status.nodes.map(({ id, kind, versionMax }) => [id, kind, versionMax === 0 ? '?' : String(versionMax)])
-  const nodes = table(['NODE', 'KIND', 'SUPPORTS'], rows, ['SUPPORTS'])
-  return `version ${status.version} is active; ${adviseVersion(status)}\n\n${nodes}`
-}
-
-function addUpgrade(program: Command, surroundings: Surroundings): void {
-  withCommon(program.command('upgrade'))
-    .description('show the active cluster version; with --yes, activate the highest that all nodes support')
-    .option('--yes', 'raise the cluster version; this cannot be undone')
-    .addHelpText(
-      'after',
-      examples('holdfast upgrade         # after every node runs the new binary', 'holdfast upgrade --yes'),
-    )
-    .action((flags: CommonOptions & { yes?: boolean }) =>
-      runWithStore(surroundings, flags, async (run) => {
-        const before = await run.store.admin.version.status(run.limits)
-        if (flags.yes === true && before.possible === 0) {
-          throw new StoreError('CONDITION_FAILED', `not done: version ${before.version}: ${adviseVersion(before)}`)
-        }
-        const status =
-          flags.yes === true && before.possible > before.version
-            ? await run.store.admin.version.raise(undefined, run.limits)
-            : before
-        const raised = status.version > before.version
-        run.result(
-          { ...status, raised },
-          raised ? `raised from version ${before.version} to ${status.version}` : showVersions(status),
-        )
-      }),
     )
 }
 

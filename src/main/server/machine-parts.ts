@@ -41,6 +41,7 @@ import { memberBackups } from './member-backups.ts'
 import { checkNotOutdated, type MetaMember } from './meta-member.ts'
 import { withOwnClient } from './own-client.ts'
 import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
+import { composeReleases } from './releases/compose.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 import { updateMinioKey } from './setup/minio-key.ts'
 import { composeAddress } from './endpoint/floating.ts'
@@ -273,6 +274,8 @@ export function composeMachine(start: MachineStart): Machine {
   start.alerter.consoleUrl = () => publicEntry(layout, enrollment.assignment).consoleUrl
   const endpoint = new MachineEndpoint(layout, () => enrollment.assignment)
   for (const warning of endpoint.report()?.warnings ?? []) say(warning)
+  const backups = memberBackups(env, layout)
+  const releases = composeReleases(start, targets)
   let store: Store | undefined
   const disks = disksOf(start, (id, whileStopped) => machine.restartStorage(id, whileStopped))
   const machine: Machine = new Machine(
@@ -282,7 +285,8 @@ export function composeMachine(start: MachineStart): Machine {
       enrollment,
       member,
       checkIncarnation: (incarnation) => checkNotOutdated(dir, incarnation),
-      backups: memberBackups(env, layout),
+      backups,
+      releases,
       processes: processesOf(start),
       ...(start.hasServices && { services: servicesOf(start, (opened) => void (store = opened)) }),
       reports: reportsOf(start, disks, () => store),
@@ -293,7 +297,9 @@ export function composeMachine(start: MachineStart): Machine {
         ...endpoint.actions,
         changeDisks: (change) => disks.change(change),
         testAlert: (input) => start.alerter.test(input),
-        ...new MachineFaults(env.clock, targets, say).actions,
+        ...new MachineFaults(env.clock, targets, say, () => releases.isRolling).actions,
+        ...releases.actions,
+        backUp: () => backups.takeSoon(),
       },
     },
     { dir, host, port, listenHost, s3Names, join, storageIds: [...start.disks.keys()], acceptsEmpty },

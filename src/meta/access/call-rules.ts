@@ -297,6 +297,8 @@ export const callRules: CallRules = {
         .filter(Boolean)
         .join(' '),
   },
+  listReleases: byPermission,
+  directRoll: { subject: ({ id, action, machine, release }) => `roll/${id} ${action} ${machine} ${release}`.trim() },
   removeMachine: { subject: ({ name }) => `machine/${name}` },
   setMemberCount: { subject: ({ count }) => `meta/* ${count}` },
   directNode: {

@@ -24,6 +24,7 @@ import type { CallContext, Duplex, NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { enrollmentMethods } from '../../wire/methods.ts'
 import type { AppliedReply } from '../common/types.ts'
+import { ReleaseReports } from '../releases/reports.ts'
 import { proposeTo, requireLeader, withLeader } from '../rpc/propose.ts'
 import { Admission, type CheckIn, probeCaller } from './admission.ts'
 import { issueCertificates, type MachineState, stateOf } from './answers.ts'
@@ -47,6 +48,7 @@ export class EnrollmentService {
   readonly sessions: MachineSessions
   readonly requests: MachineRequests
   readonly endpointReports: EndpointReports
+  readonly releases: ReleaseReports
   readonly #deps: EnrollmentDeps
   readonly #admission: Admission
   #requests = 0
@@ -66,6 +68,8 @@ export class EnrollmentService {
       },
       wake: () => this.sessions.changed(),
     })
+    const names = (): string[] => deps.machine.points.machines().map(({ name }) => name)
+    this.releases = new ReleaseReports(deps.env.clock, names, this.requests)
   }
 
   bind(server: NetServer): void {
@@ -217,6 +221,7 @@ export class EnrollmentService {
     const { request } = checkIn
     // A machine that joins or moves does not take requests yet.
     if (request.host !== '') return this.#answer(checkIn, machine)
+    this.releases.heard(machine.name, request.releases)
     this.requests.receive(machine.name, request)
     const reply = await this.#answer(checkIn, machine)
     if (!this.requests.hasNews(machine.name, request)) return reply

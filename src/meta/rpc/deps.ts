@@ -8,6 +8,7 @@ import type { ClusterSecurity } from '../security/cluster-security.ts'
 import type { Caller } from './callers.ts'
 import type { Control } from '../control/control.ts'
 import type { MachineRequests } from '../enrollment/requests.ts'
+import type { ReleaseReports } from '../releases/reports.ts'
 import type { Handover } from '../handover/handover.ts'
 import type { MetaMachine } from '../state/machine.ts'
 import type { DiskLookup } from './data/reads.ts'
@@ -69,6 +70,8 @@ export interface HandlerDeps {
   readonly rotation?: KeyRotation
   /** Absent where the handlers run without a node. */
   readonly machineRequests?: Pick<MachineRequests, 'ask'>
+  /** Absent where the handlers run without a node. */
+  readonly releases?: ReleaseReports
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

@@ -64,6 +64,7 @@ import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
 import { createDrillCalls } from '../drills/calls.ts'
 import { DrillLease } from '../drills/lease.ts'
+import { createReleaseCalls } from '../releases/calls.ts'
 import { createEnrollmentCalls } from '../enrollment/calls.ts'
 import { createBatchCalls } from '../batch/calls.ts'
 import { createFeedCalls } from '../feed/calls.ts'
@@ -157,6 +158,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createUsageCalls(deps, barrier),
     ...createMachineCalls(deps),
     ...createDrillCalls(deps, drills, barrier),
+    ...createReleaseCalls(deps, drills),
     ...createDiskCalls(deps),
     ...createRefillCalls(deps),
     ...createJobCalls(deps),

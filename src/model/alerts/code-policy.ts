@@ -116,6 +116,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   MASTER_KEY_NOT_EXPORTED: reminder,
   SETTING_INACTIVE: reminder,
   VERSION_BEHIND: reminder,
+  RELEASE_PENDING: reminder,
   SECURITY_PERMISSIVE: reminder,
   INSECURE: reminder,
   MACHINE_SPANS_ZONES: reminder,

@@ -5,6 +5,7 @@
 
 import type { AlertTargetSettings } from '../alerts/targets.ts'
 import type { DrillStep, LiveFault, MachineDrillState } from '../drills/live.ts'
+import type { ReleaseState, RestartRequest } from '../releases/release.ts'
 import type { MachineNode } from './machines.ts'
 import type { DiskChange, DiskChanged } from '../disks/changes.ts'
 import type { EndpointCheck, EndpointSetting } from '../endpoint/setting.ts'
@@ -29,6 +30,15 @@ export interface MachineActions {
   }
   readonly renewFault: { readonly input: { readonly id: string }; readonly output: null }
   readonly undoFault: { readonly input: DrillStep; readonly output: null }
+  /** With `checks`, the machine first tests its processes. */
+  readonly releaseState: { readonly input: { readonly checks: boolean }; readonly output: ReleaseState }
+  readonly holdForRoll: { readonly input: { readonly roll: string; readonly isHeld: boolean }; readonly output: null }
+  /** The output is the reason of a refusal, or empty. */
+  readonly restartServer: { readonly input: RestartRequest; readonly output: string }
+  /** The release on trial has passed the roll's tests. */
+  readonly approveRelease: { readonly input: { readonly run: string }; readonly output: null }
+  /** Begins a metadata backup. The status shows its end. */
+  readonly backUp: { readonly input: null; readonly output: null }
   readonly changeDisks: { readonly input: DiskChange; readonly output: DiskChanged }
   /** Does nothing. It shows that the supervisor takes requests. */
   readonly ping: { readonly input: null; readonly output: null }

@@ -89,7 +89,11 @@ export function withVersionErrors(meta: MetaCaller): MetaCaller {
 }
 
 /** `addresses`: the meta nodes given to the client. */
-export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly string[]): Omit<Admin, 'testWrites'> {
+export function createAdmin(
+  env: Env,
+  caller: MetaCaller,
+  addresses: readonly string[],
+): Omit<Admin, 'testWrites' | 'releases'> {
   const meta = withVersionErrors(caller)
   const { clock } = env
   return {

@@ -18,6 +18,7 @@ import type { ClockAdmin } from '../clock/types.ts'
 import type { EnrollmentAdmin } from '../enrollment/types.ts'
 import type { BackupClaim, BackupOptions, LastBackup, SpaceUsage } from './space-types.ts'
 import type { DrillsAdmin } from '../drills/types.ts'
+import type { ReleasesAdmin } from '../releases/types.ts'
 import type { DefaultsAdmin } from '../defaults/types.ts'
 import type { AlertsAdmin } from '../alerts/types.ts'
 import type { MasterKeyAdmin } from '../master-key/types.ts'
@@ -542,6 +543,7 @@ export interface Admin extends ClockAdmin, TaskAdmin, EnrollmentAdmin {
   readonly meta: MetaAdmin
   readonly defaults: DefaultsAdmin
   readonly drills: DrillsAdmin
+  readonly releases: ReleasesAdmin
   readonly quotas: QuotaAdmin
   readonly version: VersionAdmin
   readonly deletes: DeletesAdmin

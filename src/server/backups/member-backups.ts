@@ -50,6 +50,12 @@ export class MemberBackups implements Backups {
     await kept
   }
 
+  /** Begins a full backup, if this machine keeps any. */
+  async takeSoon(): Promise<null> {
+    this.#changes.dispatchEvent(new Event('change'))
+    return null
+  }
+
   /** Resolves when the disks have a current backup, or if this machine keeps none. */
   ready(): Promise<void> {
     return this.#ready

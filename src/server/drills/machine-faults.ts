@@ -37,13 +37,20 @@ export class MachineFaults {
   readonly #clock: Clock
   readonly #targets: FaultTargets
   readonly #say: (line: string) => void
+  readonly #isRolling: () => boolean
   #last: MachineDrillState['last'] = null
   #fault: Fault | undefined
 
-  constructor(clock: Clock, targets: FaultTargets, say: (line: string) => void) {
+  constructor(
+    clock: Clock,
+    targets: FaultTargets,
+    say: (line: string) => void,
+    isRolling: () => boolean = () => false,
+  ) {
     this.#clock = clock
     this.#targets = targets
     this.#say = say
+    this.#isRolling = isRolling
   }
 
   get actions(): Required<Pick<ActionHandlers, 'drillState' | 'injectFault' | 'renewFault' | 'undoFault'>> {
@@ -66,7 +73,8 @@ export class MachineFaults {
 
   async #state(): Promise<MachineDrillState> {
     const unready = this.#fault === undefined ? await this.#targets.firstUnready() : undefined
-    const ofNodes = unready === undefined ? '' : `${unready.role} node ${unready.id} is not ready`
+    const ofRoll = this.#isRolling() ? 'a rolling upgrade is running' : ''
+    const ofNodes = unready === undefined ? ofRoll : `${unready.role} node ${unready.id} is not ready`
     const problem = this.#fault === undefined ? ofNodes : 'the fault of a drill has not ended yet'
     return { last: this.#last, problem, isSingle: this.#targets.isSingle }
   }

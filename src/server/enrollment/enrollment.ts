@@ -61,6 +61,8 @@ export interface FollowOptions extends WithTasks {
   readonly endpointReport?: (() => EndpointReport | undefined) | undefined
   /** What the leader may request from this machine. */
   readonly actions?: ActionHandlers | undefined
+  /** The machine's releases for each check-in, as JSON. */
+  readonly releases?: (() => string) | undefined
   /** Gets the alert settings of each new state, even if the files cannot be written. */
   readonly onAlerts?: ((json: string) => void) | undefined
   /** The id of the assigned meta node, if its directory is lost. */
@@ -287,6 +289,7 @@ export class Enrollment {
         ...(held && { addressReport: { ...held, unheard: [...held.unheard] } }),
         ...(endpoint && { endpoint: { ...endpoint, warnings: [...endpoint.warnings] } }),
         tasks,
+        releases: options.releases?.() ?? '',
         keepsStream: true,
       },
     })

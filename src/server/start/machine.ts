@@ -24,6 +24,7 @@ import type {
   Reports,
   Services,
 } from './ports.ts'
+import type { MachineReleases } from '../releases/machine-releases.ts'
 import type { EndpointReport } from '../../model/endpoint/setting.ts'
 
 export interface MachineParts {
@@ -38,6 +39,7 @@ export interface MachineParts {
   /** Without them, the machine runs only its nodes. */
   readonly services?: Services
   readonly reports: Reports
+  readonly releases?: MachineReleases
   /** Gets the alert settings of each check-in. */
   readonly onAlerts?: (json: string) => void
   readonly address?: MachineAddress | undefined
@@ -100,6 +102,7 @@ export class Machine {
     if (signal.aborted) stop()
     signal.addEventListener('abort', stop)
     processes.watch({ onChange: () => this.#publish(), onDeath: (death) => this.#spawn(() => this.#onDeath(death)) })
+    this.#spawn(async () => this.#parts.releases?.run(stopping))
     this.#spawn(() => this.#startAll())
     if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve))
     this.#jobs?.stop.abort()
@@ -169,6 +172,8 @@ export class Machine {
       await enrollment.move({ ...options, host, port, checkIncarnation, onWait, signal })
       say(`this machine has moved from ${before} to ${now}`)
     }
+    const own = this.#parts.releases
+    const releases = own && ((): string => JSON.stringify(own.state))
     const onChange = (): void => this.#spawn(() => this.#followAssignment())
     this.#spawn(() =>
       enrollment.follow(
@@ -178,6 +183,7 @@ export class Machine {
           onAlerts,
           endpointReport,
           address: this.#parts.address,
+          releases,
           lostMemberId: () => member.lostId,
           checkIncarnation,
           onChange,
@@ -200,6 +206,7 @@ export class Machine {
     await reports.saveState().catch((error: unknown) => say(asStoreError(error, 'save the options').message))
     await this.#atMost(backupsReadyMs, backups.ready())
     this.#isReady = true
+    this.#parts.releases?.ready()
     this.#publish()
     await reports.ready(this.#stopping.signal)
   }

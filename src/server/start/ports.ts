@@ -70,6 +70,7 @@ export interface Membership {
   follow(
     options: Contact & {
       actions: ActionHandlers | undefined
+      releases: (() => string) | undefined
       onAlerts: ((json: string) => void) | undefined
       address: MachineAddress | undefined
       endpointReport: (() => EndpointReport | undefined) | undefined

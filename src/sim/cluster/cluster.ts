@@ -42,6 +42,7 @@ import { MembersScenario } from '../members/scenario.ts'
 import { MigrationScenario } from '../migration/scenario.ts'
 import { RecoveryScenario } from '../recovery/scenario.ts'
 import { simulateAlerts } from '../alerts/scenario.ts'
+import { simulateRoll } from '../roll/scenario.ts'
 import { ArchiveScenario } from '../archive/scenario.ts'
 import { GrowthScenario } from '../growth/scenario.ts'
 import { checkSummaries } from '../check/summaries.ts'
@@ -411,6 +412,7 @@ export async function simulate(options: SimOptions): Promise<SimResult> {
   if (options.migration !== undefined) return await new MigrationScenario(options, options.migration.crypto).run()
   if (options.recovery !== undefined) return await new RecoveryScenario(options, options.recovery.crypto).run()
   if (options.alerts !== undefined) return await simulateAlerts(options, options.alerts.crypto)
+  if (options.roll !== undefined) return await simulateRoll(options, options.roll.crypto)
   if (options.archive !== undefined) return await new ArchiveScenario(options, options.archive.crypto).run()
   if (options.members === true) return await new MembersScenario(options).run()
   if (options.growth === true) return await new GrowthScenario(options).run()

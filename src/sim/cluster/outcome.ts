@@ -27,6 +27,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly recovery?: { readonly crypto: Crypto } | undefined
   /** Runs `holdfast server` through failures and planned restarts, and checks its alerts. */
   readonly alerts?: { readonly crypto: Crypto } | undefined
+  /** Rolls `holdfast server` to good and broken releases. */
+  readonly roll?: { readonly crypto: Crypto } | undefined
   /** Archives a cluster under faults, and restores every point. */
   readonly archive?: { readonly crypto: Crypto } | undefined
   /** The faults to choose from. By default the seed selects a subset. */

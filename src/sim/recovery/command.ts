@@ -12,12 +12,14 @@ import { Enrollment } from '../../server/enrollment/enrollment.ts'
 import { Member } from '../../server/member/member.ts'
 import { checkNotOutdated, isOnlyMember, lostLine, metaIdentity, metaName } from '../../server/member/meta-directory.ts'
 import { RestoreFollower } from '../../server/restore/follow-restore.ts'
+import { MachineReleases } from '../../server/releases/machine-releases.ts'
 import { type Action, actionOf } from '../../server/start/action.ts'
 import { assignDisks, type DiskPlan } from '../../server/start/assign-disks.ts'
 import { inspectDisks } from '../../server/start/inspect-disks.ts'
 import { Machine, type MachineParts } from '../../server/start/machine.ts'
 import { recallState, recordState } from '../../server/start/state-on-disks.ts'
 import { closeAfter, firstPort, type RecoveryContext } from './context.ts'
+import type { SimLauncher } from './launcher.ts'
 import { openPorts, type ServerPorts } from './ports.ts'
 import { initCluster, joinCluster, restoreCluster } from './setup.ts'
 import { type ServerPlace, SimSupervisor } from './supervisor.ts'
@@ -29,16 +31,18 @@ export interface ServerFlags {
   readonly backup?: string | undefined
 }
 
+type LaunchedPlace = ServerPlace & { readonly launcher: SimLauncher; restart(): void }
+
 export class ServerCommand {
   readonly stopping: AbortController = new AbortController()
   supervisor: SimSupervisor
   isReady = false
   readonly #context: RecoveryContext
-  readonly #place: ServerPlace
+  readonly #place: LaunchedPlace
   readonly #flags: ServerFlags
   #alerter: Alerter | undefined
 
-  constructor(context: RecoveryContext, place: ServerPlace, flags: ServerFlags) {
+  constructor(context: RecoveryContext, place: LaunchedPlace, flags: ServerFlags) {
     this.#context = context
     this.#place = place
     this.#flags = flags
@@ -126,6 +130,7 @@ export class ServerCommand {
     const { say } = this.#place
     const member = new Member(data, supervisor, say, async () => ports.backupDisks)
     const alerter = this.#alerter
+    const [backups, releases] = [memberBackups(ports), machineReleases(ports, this.#place)]
     supervisor.beforeRestart = () => member.settled()
     return {
       env,
@@ -133,9 +138,14 @@ export class ServerCommand {
       enrollment,
       member,
       checkIncarnation: (incarnation) => checkNotOutdated(data, incarnation),
-      backups: memberBackups(ports),
+      backups,
+      releases,
       onAlerts: (json) => alerter?.configure(json),
-      actions: { ...(alerter && { testAlert: (input) => alerter.test(input) }) },
+      actions: {
+        ...releases.actions,
+        backUp: () => backups.takeSoon(),
+        ...(alerter && { testAlert: (input) => alerter.test(input) }),
+      },
       processes: {
         watch: ({ onDeath }) => void (supervisor.onDeath = onDeath),
         checkCertificate: async () => {},
@@ -151,6 +161,21 @@ export class ServerCommand {
       },
     }
   }
+}
+
+function machineReleases({ env, supervisor }: ServerPorts, place: LaunchedPlace): MachineReleases {
+  const { launcher, say } = place
+  const { running, startedBy, faults } = launcher
+  return new MachineReleases({
+    env,
+    say,
+    running,
+    startedBy,
+    files: place.data.at('.').files.port(supervisor.host),
+    installed: () => launcher.installed,
+    problem: async () => (faults.has(running) || !supervisor.areNodesReady ? 'a node is not ready' : ''),
+    restart: () => place.restart(),
+  })
 }
 
 function memberBackups({ env, data, disks, place, context }: ServerPorts): MemberBackups {

@@ -2,12 +2,17 @@
 
 import { addressOf } from '../../model/address.ts'
 import { isStoreError } from '../../model/errors.ts'
+import type { SimProcess } from '../world/clock.ts'
 import { SimDataDirectory, SimDirectory } from '../world/directories.ts'
 import { SimDevice } from '../world/disk.ts'
 import { ServerCommand, type ServerFlags } from './command.ts'
 import { capacityBytes, diskTimes, firstPort, type RecoveryContext } from './context.ts'
 import { ServerDisk } from './disk.ts'
+import { SimLauncher } from './launcher.ts'
 import type { ServerPlace } from './supervisor.ts'
+
+/** `RestartSec` of the unit. */
+const restartMs = 2000
 
 export const endings = ['stop', 'kill', 'power cut'] as const
 export type Ending = (typeof endings)[number]
@@ -18,6 +23,7 @@ export class SimServer implements ServerPlace {
   readonly address: string
   readonly data: SimDataDirectory
   readonly disks: readonly ServerDisk[]
+  readonly launcher: SimLauncher = new SimLauncher(() => this.data.at('.').files)
   /** What the last command has printed. */
   lines: string[] = []
   /** The error with which the last command has exited. */
@@ -52,8 +58,36 @@ export class SimServer implements ServerPlace {
     this.lines.push(line)
   }
 
+  /** The process of `holdfast server` itself. */
+  get process(): SimProcess | undefined {
+    return this.#command?.supervisor.host
+  }
+
+  /** Stops the server, and starts it again as systemd does. */
+  restart(): void {
+    this.end('stop')
+      .then(() => this.#startAfter(restartMs))
+      .catch((error: unknown) => this.#context.fail(error))
+  }
+
+  #startAfter(delayMs: number): void {
+    this.#context.world.after(delayMs, 'systemd starts a server', undefined, () => {
+      if (!this.isRunning) this.start()
+    })
+  }
+
   start(flags: ServerFlags = {}): void {
+    const { launcher } = this
+    const trialMs = launcher.choose()
+    const fault = launcher.faults.get(launcher.running)
+    if (fault === 'crashes') return this.#startAfter(restartMs)
+    if (fault === 'hangs') return trialMs === undefined ? undefined : this.#startAfter(2 * trialMs)
     const command = new ServerCommand(this.#context, this, flags)
+    if (trialMs !== undefined) {
+      this.#context.world.after(trialMs, 'a trial ends', undefined, () => {
+        if (this.#command === command && !launcher.isRecorded) this.restart()
+      })
+    }
     this.#command = command
     this.lines = []
     this.failure = undefined

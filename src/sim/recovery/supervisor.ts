@@ -106,6 +106,10 @@ export class SimSupervisor implements MetaProcess {
     if (this.#children.get(name) === child) this.#spawn(name, launch)
   }
 
+  get areNodesReady(): boolean {
+    return [...this.#children.values()].every(({ node }) => node?.ready() === true)
+  }
+
   /** True if the meta node has ended by itself. */
   get hasEnded(): boolean {
     return this.#children.get('meta')?.host.alive === false

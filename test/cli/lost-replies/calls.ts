@@ -71,6 +71,7 @@ export const readingCalls: ReadonlySet<string> = new Set<SessionCall>([
   'checkEndpoint',
   'listTasks',
   'drillStatus',
+  'listReleases',
 ])
 
 /** Changes that no command waits for, each with the reason why a repeat is harmless. */
@@ -98,6 +99,7 @@ export const serverCalls: readonly string[] = [
   'muteAlert',
   'resumeAlerts',
   'directDrill',
+  'directRoll',
   'directDisk',
 ]
 

@@ -71,6 +71,11 @@ describe('long: commands on servers whose replies are lost', () => {
     }
   })
 
+  it('take the lease of a roll, and give it up', async () => {
+    expect(await change('upgrade --roll')).to.include('already runs')
+    await machine('a').ok('upgrade --roll')
+  })
+
   it('add, replace and remove one disk', async () => {
     const [b, second, third] = [machine('b'), machine.path('second'), machine.path('third')]
     for (const path of [second, third]) mkdirSync(path)

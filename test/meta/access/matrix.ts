@@ -167,6 +167,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/DirectMachine': [[operators, {}]],
   'Meta/DrillStatus': [[monitors, {}]],
   'Meta/DirectDrill': [[operators, {}]],
+  'Meta/DirectRoll': [[operators, {}]],
+  'Meta/ListReleases': [[monitors, {}]],
   'Meta/RemoveMachine': [[operators, {}]],
   'Meta/SetMemberCount': [[operators, {}]],
   'Meta/DirectNode': [

@@ -44,6 +44,20 @@ export async function maintainMachine(
   return { nodes, leader: successor === undefined ? '' : await context.replicator.transfer(successor.id) }
 }
 
+/** What clients would lose during a short stop of a machine of a healthy cluster. Throws NOT_FOUND. */
+export async function restartHarms(parts: MachineParts, name: string): Promise<string[]> {
+  const views = machineViews(parts)
+  const view = findMachine(views, name)
+  const others = views.flatMap((one) => (one === view ? [] : one.members))
+  const ofQuorum = quorumHarms(parts, view, others)
+  if (ofQuorum.length > 0 || view.nodes.length === 0) return ofQuorum
+  const { lost, putsRefused } = await parts.nodeAdmin.impact(view.nodes, 'maintenance')
+  return [
+    lost > 0 && `${chunksText(lost)} could not be read`,
+    putsRefused !== '' && `new objects would be refused (${putsRefused})`,
+  ].filter((harm) => harm !== false)
+}
+
 function faultAdvice(others: readonly MachineView[]): string | undefined {
   const faults = others.flatMap(({ name, members }) =>
     members.flatMap(({ id, logFault }) =>

@@ -181,6 +181,9 @@ async function raiseVersion(
     )
     throw new StoreError('CONDITION_FAILED', `${doing}: ${named.join(', ')}: start and upgrade every node first`)
   }
+  const problem = await deps.releases?.raiseProblem(version)
+  if (problem !== undefined)
+    throw new StoreError('CONDITION_FAILED', `${doing}: ${problem}: finish "holdfast upgrade --roll" first`)
   await proposeTo(deps, { kind: 'raiseVersion', nowMs: deps.env.clock.wallMs(), version })
   return versionStatus(deps)
 }

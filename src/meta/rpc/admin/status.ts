@@ -52,6 +52,7 @@ export interface StatusSources {
   readonly time?: ClusterTime
   readonly alerts?: AlertStatus
   readonly drills?: { notices(): HealthFinding[] }
+  readonly releases?: { notices(): HealthFinding[] }
   readonly rotation?: Pick<KeyRotation, 'notices' | 'work'>
   readonly handover?: Pick<Handover, 'notices'>
 }
@@ -136,6 +137,7 @@ function composeParts(
       ...(jobs?.notices ?? []),
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
       ...(sources.drills?.notices() ?? []),
+      ...(sources.releases?.notices() ?? []),
       ...(sources.rotation?.notices() ?? []),
       ...endpointNotices(sources),
       ...(alerts?.notices ?? []),

@@ -397,7 +397,7 @@ export const healthCodes = {
     act: 'Run `holdfast upgrade --yes` once you are sure that you will not roll back to the older binary.',
     verify: 'The code clears.',
     undo: 'Not possible: older binaries no longer start after the upgrade.',
-    page: 'install.md#upgrades',
+    page: 'upgrade.md#the-cluster-version',
   },
   ...securityCodes,
   ...endpointCodes,

@@ -43,6 +43,7 @@ export const runbooks: readonly Runbook[] = [
   ['node ls', { args: 'node ls' }],
   ['node show *', { args: 'node show s1' }],
   ['gateway ls', { args: 'gateway ls' }],
+  ['upgrade --roll', { by: 'test/long/upgrades/roll.test.ts' }],
   ['storage rebuild-identity **', { by: 'test/real/storage-tools.test.ts' }],
   ['machine remove *', { by: 'test/long/server/machine-down.test.ts' }],
   ['machine', { args: 'machine ls' }],

@@ -16,10 +16,11 @@ const renamed = new Map([
   ['operating/README', 'operating'],
   ['reference/configuration', 'options'],
 ])
-/** Former pages that the messages and alerts of 0.2.0 name. */
+/** Former pages and sections that the messages and alerts of earlier releases name. */
 const moved = new Map([
   ['corruption', 'disks/corruption'],
   ['full-disk', 'disks/full-disks'],
+  ['install/upgrades', 'upgrade'],
   ['lose-a-node', 'nodes/node-down'],
   ['lose-meta', 'metadata/meta-nodes-down'],
   ['placement', 'nodes/placement'],
@@ -44,7 +45,8 @@ function topicOf(reference: string): string {
   const [path = '', ...section] = reference.split('#')
   const page = path.replace(/^docs\//, '').replace(/\.md$/, '')
   const name = renamed.get(page) ?? (path.endsWith('.md') ? page.replace(/^(operating|reference)\//, '') : page)
-  return [moved.get(name) ?? name, ...section].join('/')
+  const topic = [moved.get(name) ?? name, ...section].join('/')
+  return moved.get(topic) ?? topic
 }
 
 export function topicNames(): string[] {

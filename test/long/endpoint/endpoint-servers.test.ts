@@ -162,7 +162,11 @@ async function withPortClosed(number: number, port: number, work: () => Promise<
   const { machine } = site.machine(number)
   const chain = 'add table ip wall; add chain ip wall in { type filter hook input priority 0; }'
   await machine.run(`nft '${chain}; add rule ip wall in tcp dport ${port} reject with tcp reset'`)
-  await work().finally(() => machine.run('nft delete table ip wall'))
+  try {
+    await work()
+  } finally {
+    await machine.run('nft delete table ip wall')
+  }
 }
 
 function failureTests(): void {

@@ -32,7 +32,8 @@ export function wordsOf(command: string): string[] {
   const words: string[] = []
   for (const [word] of plain.matchAll(/\d?[<>]|[\n|;&)]|(?:'[^']*'|"[^"]*"|\\.|[^\s|;&<>)])+/g)) {
     if (/^(\d?[<>]|[\n|;&)#])/.test(word)) break
-    words.push(word.replace(/'([^']*)'|"([^"]*)"/g, '$1$2'))
+    // A last quote without a partner closes the argument that holds this command, such as a hook.
+    words.push(word.replace(/'([^']*)'|"([^"]*)"|'$/g, '$1$2'))
   }
   return words
 }

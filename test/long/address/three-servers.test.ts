@@ -69,6 +69,26 @@ requires(...addressNeeds()).describe('the floating address of three servers', ()
     await site.untilSettled()
   })
 
+  it('is given up without a quorum, and returns with it', async () => {
+    const holder = await site.untilSettled()
+    const others = site.servers.filter((one) => one !== holder)
+    await Promise.all(others.map((one) => one.stop('KILL')))
+    await until('no machine has it', async () => (await site.holders()).length === 0)
+    await Promise.all(others.map((one) => one.start()))
+    await site.untilSettled()
+  })
+
+  it('is handed over as an IPv6 address between gateways with workers', async () => {
+    for (const [at, { machine }] of [...site.servers, { machine: site.client }].entries())
+      await machine.run(`ip address add fd74::${at + 1}/64 nodad dev eth0`)
+    await Promise.all(site.servers.map((one) => one.stop()))
+    await Promise.all(site.servers.map((one) => one.start('--listen', '::', '--gateway-workers', '2')))
+    expect(await site.first.cli('address set fd74::10')).to.contain('held by machine ')
+    expect(await site.holders()).to.have.length(0)
+    site.address = 'fd74::10'
+    expect(await runFault(site, 'stop')).to.deep.include({ failures: [], lost: [] })
+  })
+
   it('is never taken for the address of a machine, and disappears with the setting', async () => {
     for (const { dir } of site.servers) expect(readFileSync(join(dir, 'server.json'), 'utf8')).not.to.contain(floating)
     await site.first.cli('address rm')

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { familyOf } from '../../../bench/lib/usage.ts'
 import type { ClusterStatus } from '../../../src/main/index.ts'
 import { readClusterFile } from '../../../src/main/local/cluster-file.ts'
+import { addressOf } from '../../../src/model/address.ts'
 import type { LoadResult } from '../endpoint/load.ts'
 import { type Machine, Network, type Program } from '../endpoint/network.ts'
 import { cliPath, until } from '../processes.ts'
@@ -61,6 +62,7 @@ export class Server {
 
 export class AddressSite {
   readonly servers: Server[] = []
+  address: string = floating
   network!: Network
   client!: Machine
   #load!: Program
@@ -92,7 +94,7 @@ export class AddressSite {
 
   /** By the kernels of the machines. */
   async holders(): Promise<Server[]> {
-    const has = await Promise.all(this.servers.map(({ machine }) => hasAddress(machine, floating)))
+    const has = await Promise.all(this.servers.map(({ machine }) => hasAddress(machine, this.address)))
     return this.servers.filter((_, at) => has[at])
   }
 
@@ -125,7 +127,7 @@ export class AddressSite {
       return answer as LoadResult
     }
     const { accessKeyId, secretAccessKey } = readClusterFile(this.first.dir)!.s3!
-    const config = { endpoint: `https://${floating}:7480`, region: 'us-east-1', forcePathStyle: true }
+    const config = { endpoint: `https://${addressOf(this.address, 7480)}`, region: 'us-east-1', forcePathStyle: true }
     await ask({ ...config, credentials: { accessKeyId, secretAccessKey }, ...(!retries && { maxAttempts: 1 }) })
     await fault()
     return ask('stop')

@@ -4,7 +4,8 @@ import { serversAmong } from '../../core/meta/endpoint/execute.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
 import type { EndpointReport } from '../../model/endpoint/setting.ts'
 import { AddressHolders } from '../address/holders.ts'
-import { proposeTo, type WriteDeps } from '../rpc/propose.ts'
+import type { EnrollmentDeps } from '../enrollment/deps.ts'
+import { proposeTo } from '../rpc/propose.ts'
 import { needsConfirmation } from './stored.ts'
 
 const warningsMax = 4
@@ -12,10 +13,10 @@ const charactersMax = 1000
 
 export class EndpointReports {
   readonly holders: AddressHolders
-  readonly #deps: WriteDeps
+  readonly #deps: EnrollmentDeps
   #byMachine = new Map<string, EndpointReport>()
 
-  constructor(deps: WriteDeps) {
+  constructor(deps: EnrollmentDeps) {
     this.#deps = deps
     this.holders = new AddressHolders(deps.env.clock)
   }

@@ -11,6 +11,7 @@ import { countsOf } from '../../../src/main/server/checks/processes.ts'
 import { readPresets } from '../../../src/main/server/presets.ts'
 import { type ServerSettings, serverSettings } from '../../../src/main/server/settings.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { publicEntry } from '../../../src/main/server/endpoint/published.ts'
 
 function settingsOf(flags: Record<string, unknown>, saved: ServerSettings['saved'] = {}): ServerSettings {
   return serverSettings(loadConfig(serverOptions, { flags: { data: '/d', ...flags }, environment: {} }), saved)
@@ -30,6 +31,16 @@ describe('the options of holdfast server', () => {
       s3Tls: true,
       listen: undefined,
     })
+  })
+
+  it("give share links an --s3-name where the machine's address would not work", () => {
+    const link = (host: string, flags: object): string => {
+      const settings = settingsOf({ 's3-name': '*.nas.example,nas.example', ...flags })
+      return publicEntry({ settings, addresses: addressesOf(settings, { host, port: 7400 }, []) }, {}).linkUrl
+    }
+    expect(link('127.0.0.1', { single: true })).to.equal('https://nas.example:7480')
+    expect(link('10.0.0.1', { 'tls-cert': 'c', 'tls-key': 'k' })).to.equal('https://nas.example:7480')
+    expect(link('10.0.0.1', {})).to.equal('https://10.0.0.1:7480')
   })
 
   it('keep a forced number of processes until auto, and refuse one that cannot work', () => {

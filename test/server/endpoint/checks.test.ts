@@ -11,6 +11,7 @@ import {
   publicUrls,
 } from '../../../src/model/endpoint/setting.ts'
 import { checkAddress } from '../../../src/server/endpoint/address-check.ts'
+import { bucketUrl, type S3Call } from '../../../src/gateway/s3/call.ts'
 
 const ports = { s3Tls: true, s3Port: 7480, consolePort: 7490 }
 const setting = (parts: Partial<EndpointSetting>): EndpointSetting => checkedSetting({ ...noEndpoint, ...parts })
@@ -60,6 +61,12 @@ describe('the endpoint setting', () => {
     for (const host of ['localhost:7490', '127.0.0.1:7490', 'proxy.example', 'proxy.example:8443'])
       expect(link(host)).to.equal(endpoint)
     expect(link('nas.example:7490', 'https://s3.example')).to.equal('https://s3.example')
+  })
+
+  it('starts a Location that names the bucket once, also in virtual-host style', () => {
+    const call = { origin: 'https://photos.s3.example', isVirtualHost: true, bucketName: 'photos' } as S3Call
+    expect(bucketUrl(call)).to.equal('https://photos.s3.example')
+    expect(bucketUrl({ ...call, publicUrl: () => 'https://files.example' })).to.equal('https://files.example/photos')
   })
 
   it('is checked against the networks of a machine, which probes only a new address within them', async () => {

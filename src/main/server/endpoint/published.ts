@@ -19,7 +19,7 @@ function linkHost({ settings, addresses: { webHost, webListen } }: Layout): stri
   return (isUseless && settings.s3Names.find((name) => !name.includes('*'))) || webHost
 }
 
-export function publicEntry(layout: Layout, { endpoint }: Assignment): ClusterPublic {
+export function publicEntry(layout: Layout, { endpoint }: Pick<Assignment, 'endpoint'>): ClusterPublic {
   const setting = endpoint ?? noEndpoint
   const urls = publicUrls(setting, layout.settings.urls, webPortsOf(layout))
   return {

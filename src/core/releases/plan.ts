@@ -43,6 +43,15 @@ export function unsettledReason(machines: readonly MachineRelease[]): string {
   return ''
 }
 
+/** The health codes report a missing standby only after a delay, in which a roll could stop the holder. */
+export function addressReason(
+  address: Readonly<Record<'holders' | 'standbys', readonly string[]>> | null | undefined,
+  servers: number,
+): string {
+  const isStuck = servers > 1 && address?.holders.length === 1 && address.standbys.length === 0
+  return isStuck ? 'no other machine can take the floating address' : ''
+}
+
 /** Throws CONDITION_FAILED for a cluster that no wait makes fit for a roll. */
 export function checkRollable(machines: readonly MachineRelease[]): void {
   if (machines.length === 0)

@@ -8,7 +8,7 @@
 
 import { Mutex } from '../../base/async/mutex.ts'
 import { unaffordableReason } from '../../core/drills/state.ts'
-import { notDone, unsettledReason } from '../../core/releases/plan.ts'
+import { addressReason, notDone, unsettledReason } from '../../core/releases/plan.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkReleaseName, type MachineRelease, releaseProblem, rollLimits } from '../../model/releases/release.ts'
 import { nameOf } from '../../wire/checks.ts'
@@ -92,11 +92,11 @@ class RollSteps {
   /** Why no machine may stop now, by the status, or empty. */
   async #danger(): Promise<string> {
     if (this.#drills.running() !== undefined) return 'a live drill is running'
-    const status = composeStatus(this.#deps, await this.#leader.status.run())
+    const composed = composeStatus(this.#deps, await this.#leader.status.run())
     // Decoding fills in the absent fields.
-    return (
-      unaffordableReason(v1.StatusReply.decode(v1.StatusReply.encode(status).finish()), { storage: [], meta: [] }) ?? ''
-    )
+    const status = v1.StatusReply.decode(v1.StatusReply.encode(composed).finish())
+    const servers = this.#deps.machine.points.machines().filter(({ role }) => role === 'server')
+    return unaffordableReason(status, { storage: [], meta: [] }) ?? addressReason(status.endpoint, servers.length)
   }
 
   async #check(): Promise<{ waitsFor: string; harms: string[]; states?: MachineRelease[] }> {

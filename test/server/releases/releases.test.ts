@@ -2,7 +2,7 @@
 
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect } from 'chai'
-import { planRoll, raiseProblem, releaseNotices } from '../../../src/core/releases/plan.ts'
+import { addressReason, planRoll, raiseProblem, releaseNotices } from '../../../src/core/releases/plan.ts'
 import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { compareReleases, parseReleaseState, type ReleaseState } from '../../../src/model/releases/release.ts'
@@ -134,6 +134,12 @@ describe('the plan of a roll', () => {
   it('refuses a release that one machine lacks', async () => {
     const some = await machines({}, { installed: installed.slice(0, 1) })
     expect(() => planRoll(some, 5, {})).to.throw('on b, release 1.1 is not installed')
+  })
+
+  it('waits for a standby of the floating address, unless there can be none', () => {
+    expect(addressReason({ holders: ['a'], standbys: [] }, 3)).to.include('no other machine')
+    expect(addressReason({ holders: ['a'], standbys: ['b'] }, 3)).to.equal('')
+    expect(addressReason({ holders: ['a'], standbys: [] }, 1)).to.equal('')
   })
 
   it('ignores a malformed report', async () => {

@@ -23,8 +23,10 @@ export class FloatingAddress {
     return this.#candidacy?.report
   }
 
-  follow(plan: AddressPlan | undefined): void {
+  follow(sent: AddressPlan | undefined): void {
     if (this.#isLeaving) return
+    // The bytes of a message may be a view of a buffer that is used again.
+    const plan = sent && { ...sent, key: Uint8Array.from(sent.key) }
     if (plan?.address !== this.#candidacy?.plan.address) this.close()
     if (plan === undefined) return
     this.#candidacy ??= new Candidacy(this.#env, this.#name, plan, () => this.#compare())

@@ -300,8 +300,7 @@ export class Enrollment {
     if (!reply.assignment) return stateTag
     await options.checkIncarnation?.(reply.assignment.clusterIncarnation)
     options.onAlerts?.(reply.alerts)
-    const plan = reply.addressPlan ?? undefined
-    options.address?.follow(plan && { ...plan, key: Uint8Array.from(plan.key) })
+    options.address?.follow(reply.addressPlan ?? undefined)
     await this.#checkAddress(assignmentOf(reply))
     await sleep(this.#env.clock, this.#settleMs(reply), waiting)
     const keys = (): unknown => [this.#files.readAccessKeys(), this.sealedCaKey]

@@ -13,7 +13,11 @@ import { requires } from '../../support/requires.ts'
 
 async function withFirewall(machine: Machine, rule: string, test: () => Promise<unknown>): Promise<void> {
   await machine.run(`nft 'table inet own { chain input { type filter hook input priority 0; ${rule}; }; }'`)
-  await test().finally(() => machine.run('nft delete table inet own'))
+  try {
+    await test()
+  } finally {
+    await machine.run('nft delete table inet own')
+  }
 }
 
 requires(...addressNeeds()).describe('the floating address of three servers', () => {

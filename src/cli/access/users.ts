@@ -170,7 +170,8 @@ async function addWithRights(
 ): Promise<void> {
   const { users } = run.store.access
   const options = { ...run.limits, ...key, policies: flags.policy, groups: flags.group }
-  const added = flags.key ? await users.add(name, options) : void (await users.addWithoutKey(name, options))
+  const added = flags.key ? await users.add(name, options) : undefined
+  if (added === undefined) await users.addWithoutKey(name, options)
   let rights: string
   try {
     rights = await giveBuckets(run, name, flags)

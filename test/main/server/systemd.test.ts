@@ -17,6 +17,8 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { giveEmptyDisks, planOwnership, type Wanted } from '../../../src/main/server/systemd/ownership.ts'
 import { askSetup, offerSetup } from '../../../src/main/server/systemd/setup-socket.ts'
+import { startAsAsked } from '../../../src/main/server/systemd/unit-start.ts'
+import type { Start } from '../../../src/main/service/command.ts'
 import { installUnits } from '../../../src/main/server/systemd/units.ts'
 import { openSavedState } from '../../../src/main/server/state-files.ts'
 import { requires } from '../../support/requires.ts'
@@ -44,6 +46,23 @@ describe('setup under systemd', () => {
       close()
     }
     expect(await askSetup(root, path)).to.equal(undefined)
+  })
+
+  it("lets the command's options win over the unit's, and refuses one of a newer release", () => {
+    const ignore = (): void => undefined
+    const values = { byName: { init: 'on' }, places: { init: '--init' }, warnings: [] }
+    const start: Start = {
+      values,
+      environment: {},
+      stopped: Promise.resolve('SIGTERM'),
+      sharesProcess: false,
+      ready: ignore,
+      warn: ignore,
+    }
+    const ask = (options: Record<string, string>): Start =>
+      startAsAsked(start, { request: { dir: root, options, variables: {} }, report: ignore })
+    expect(ask({ join: 'other' }).values.byName).to.deep.equal({ init: 'off', join: 'other' })
+    expect(() => ask({ future: 'on' })).to.throw('has no --future')
   })
 
   it('removes its own units when a package brings them, and keeps an edited one', () => {

@@ -1,9 +1,11 @@
 /** Makes the server of the unit start as a waiting `holdfast server --systemd` asks. */
 
-import { savedServerOptions } from '../../../config/options/server.ts'
+import { savedServerOptions, serverOptions } from '../../../config/options/server.ts'
+import { StoreError } from '../../../model/errors.ts'
 import type { Start } from '../../service/command.ts'
 import type { SetupLink } from './setup-socket.ts'
 
+/** Throws USAGE for an option of a newer release: between an install and the roll, the command is newer than the server. */
 export function startAsAsked(start: Start, { request: { options }, report }: SetupLink): Start {
   const warn = (message: string): void => {
     start.warn(message)
@@ -13,6 +15,9 @@ export function startAsAsked(start: Start, { request: { options }, report }: Set
   const isSaved = (name: string): boolean => savedServerOptions.some((one) => one.name === name)
   const isWay = (name: string): boolean => name === 'init' || name === 'join'
   const asked = Object.keys(options)
+  const unknown = asked.find((name) => !serverOptions.some((one) => one.name === name))
+  if (unknown !== undefined)
+    throw new StoreError('USAGE', `the running release has no --${unknown}: run "holdfast upgrade --roll" first`)
   const lasting = Object.keys(own.places).filter((name) => isWay(name) || (isSaved(name) && name in options))
   if (lasting.length > 0 && asked.some(isSaved)) {
     const places = lasting.map((name) => own.places[name]).join(', ')

@@ -65,7 +65,7 @@ describe('real processes: the alert targets of a server', () => {
       const wrong = `--secret-file ${file('wrong', 'SECRET')}`
       expect(await refused(add(`smtp://me@127.0.0.1:${starttls} ${wrong} ${ca}`))).to.include('refused the login')
       await ok(add(`smtp://me@127.0.0.1:${starttls} ${secret} ${ca}`))
-      await ok(add(`smtps://me@127.0.0.1:${tls} ${secret} ${ca}`))
+      await machine('a').ok(add(`smtps://me@127.0.0.1:${tls} ${ca}`), `${mailPassword}\r\n`)
       await ok(add(`smtp://127.0.0.1:${starttls}`))
       await until('three tests have arrived', () => server.mails().length === 3)
       expect(await refused(add(`smtp://127.0.0.1:${plain} --mail unknown@example.com`))).to.include('refused unknown@')

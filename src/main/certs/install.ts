@@ -4,7 +4,7 @@
  * Invariant: only a complete, matching and current pair replaces the installed one, and in one step.
  */
 
-import { existsSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, statSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { dirname, join } from 'node:path'
@@ -31,10 +31,24 @@ export interface InstallFlags {
 /** A CA whose clock is a little ahead must not fail the hook, which runs only once for each renewal. */
 const skewMs = 60_000
 
+function isServer(dir: string): boolean {
+  return existsSync(join(dir, 'server.json'))
+}
+
+/**
+ * The directory's owner gets the key, so another user's ./.holdfast is never used. In the image, it is a link that root
+ * has made. With sudo, the machine's server comes before a trial in the working directory.
+ */
+function defaultDirectory(environment: Environment): string | undefined {
+  const caller = process.geteuid?.() ?? 0
+  const isTrusted = isServer(clusterDirDefault) && [0, caller].includes(lstatSync(clusterDirDefault).uid)
+  const here = isTrusted ? clusterDirDefault : undefined
+  return caller === 0 ? (findMachineServer(environment) ?? here) : (here ?? findMachineServer(environment))
+}
+
 /** A profile is ignored, because it names a cluster and not this machine. */
 function serverDirectory(flags: InstallFlags, environment: Environment): string {
-  const isServer = (dir: string): boolean => existsSync(join(dir, 'server.json'))
-  const dir = flags.dir ?? (isServer(clusterDirDefault) ? clusterDirDefault : findMachineServer(environment))
+  const dir = flags.dir ?? defaultDirectory(environment)
   if (dir !== undefined && isServer(dir)) return dir
   const where = dir === undefined ? 'on this machine' : `in ${quote(dir)}`
   throw new StoreError('NOT_FOUND', `no server was found ${where}: use sudo, or give its data directory with --dir`)
@@ -107,7 +121,7 @@ export async function runInstall(
   const text =
     parseCertificates(chain).join('') + parsePrivateKey(key).export({ type: 'pkcs8', format: 'pem' }).toString()
   await asOwnerOf(dir, () => writeFile(file, text, true))
-  const line = `installed the certificate for ${showName(names.join(', '))}, valid until ${formatTime(notAfterMs)}; a running server uses it within seconds`
+  const line = `installed the certificate for ${showName(names.join(', '))} as ${showName(file)}, valid until ${formatTime(notAfterMs)}; a running server uses it within seconds`
   surroundings.stdout.write(`${flags.json === true ? JSON.stringify({ file, names, notAfterMs }) : line}\n`)
 }
 

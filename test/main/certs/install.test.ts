@@ -1,12 +1,13 @@
 /** `holdfast cert install`, and which certificate a web server then shows. */
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { chownSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { connect, type ConnectionOptions } from 'node:tls'
 import { expect } from 'chai'
+import { serverSearchVariable } from '../../../src/config/environment.ts'
 import { listenRawWeb, listenWeb, type WebCertificate } from '../../../src/drivers/http/http-web.ts'
 import { watchSniCertificate } from '../../../src/drivers/tls/web-certificate.ts'
 import { addCertCommands } from '../../../src/main/certs/cert-commands.ts'
@@ -15,7 +16,7 @@ import { openSavedState } from '../../../src/main/server/state-files.ts'
 import { expired, testAuthority, type TestRequest } from '../../support/certificates.ts'
 import { runHoldfast, type Said } from '../../support/command-line.ts'
 import { codeOf } from '../../support/outcomes.ts'
-import { until } from '../../support/processes.ts'
+import { cliPath, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -91,6 +92,17 @@ describe('holdfast cert install', () => {
     await (await openSavedState(path())).update({ options: { 'tls-cert': '/web.pem' } })
     expect((await install(other)).err).to.include('has --tls-cert')
     expect(readFileSync(file(), 'utf8')).to.equal(before)
+  })
+
+  requires({ root: process.getuid?.() === 0 }).it("gives no key to another user's ./.holdfast", async () => {
+    mkdirSync(path('.holdfast'))
+    await (await openSavedState(path('.holdfast'))).update({ options: {} })
+    const pair = await issue()
+    const options = { cwd: path(), input: pair.cert + pair.key, env: { [serverSearchVariable]: 'off' } }
+    const run = (): number | null => spawnSync(process.execPath, [cliPath, 'cert', 'install', '-'], options).status
+    expect(run()).to.equal(0)
+    chownSync(path('.holdfast'), 65_534, 65_534)
+    expect(run()).to.equal(3)
   })
 
   it('lets a server start with an expired or a damaged file, and keep the last good one', async () => {

@@ -33,7 +33,8 @@ export function judgeChecks({ address }: EndpointSetting, checks: ByMachine<Endp
     if (fit.length === 0) refuseIfAny(machineLines(checks, ({ unfit }) => [unfit]))
     const layouts = machineLines(fit, ({ ports }) => [showPorts(ports)])
     if (layouts.length > 1) refuseIfAny(layouts, '. Give all servers the same --port, --s3-port and --s3-tls')
-    const advice = '. Give an unused address, or --force if this one is about to be free'
+    const advice =
+      '. Give an unused address. With --force, any current address ends at once, and clients have none until this one is free'
     if (!force)
       refuseIfAny(
         machineLines(checks, ({ doubt }) => [doubt]),

@@ -86,9 +86,18 @@ export function publicUrls(setting: EndpointSetting, flags: PublicUrls, ports: W
   return { url, consoleUrl }
 }
 
-/** The command that makes this setting. */
-export function setCommand({ address, name, url, consoleUrl, trustedProxies }: EndpointSetting): string {
-  const flags = { name, url, 'console-url': consoleUrl, 'trusted-proxy': trustedProxies.join(',') }
-  const words = Object.entries(flags).flatMap(([flag, value]) => (value === '' ? [] : [`--${flag}`, value]))
-  return ['holdfast', 'address', 'set', ...(address === '' ? [] : [address]), ...words].map(shellWord).join(' ')
+/** The command that turns `current` into `wanted`. */
+export function setCommand(wanted: EndpointSetting, current: EndpointSetting = noEndpoint): string {
+  const part = (field: keyof EndpointSetting, ...flag: string[]): string[] => {
+    const value = String(wanted[field])
+    return value === String(current[field]) ? [] : [...flag, shellWord(value || 'none')]
+  }
+  return [
+    'holdfast address set',
+    ...part('address'),
+    ...part('name', '--name'),
+    ...part('url', '--url'),
+    ...part('consoleUrl', '--console-url'),
+    ...part('trustedProxies', '--trusted-proxy'),
+  ].join(' ')
 }

@@ -6,6 +6,7 @@ import {
   type EndpointSetting,
   isSameSetting,
   noEndpoint,
+  setCommand,
   settingOf,
 } from '../../model/endpoint/setting.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -41,9 +42,16 @@ function changed(before: EndpointSetting, change: EndpointChange): EndpointSetti
   return checkedSetting({ ...texts, trustedProxies })
 }
 
-function droppedHosts(before: EndpointSetting, now: EndpointSetting): string[] {
+function changeWarnings(before: EndpointSetting, now: EndpointSetting, change: EndpointChange): string[] {
   const dropped = endpointHosts(before).filter((host) => !endpointHosts(now).includes(host))
-  return dropped.map((host) => `${host} is no longer set: change the clients that use it`)
+  const warnings: string[] = []
+  if (dropped.length > 0)
+    warnings.push(`clients can no longer use ${dropped.join(' or ')}. To go back: ${setCommand(before, now)}`)
+  if ((change.address || change.name) && change.url === undefined && now.url !== '') {
+    const command = setCommand(noEndpoint, { ...now, address: '', name: '' })
+    warnings.push(`links still use ${now.url}. If that proxy is gone: ${command}`)
+  }
+  return warnings
 }
 
 export function createEndpointAdmin({ clock }: Env, meta: MetaCaller): EndpointAdmin {
@@ -89,7 +97,7 @@ export function createEndpointAdmin({ clock }: Env, meta: MetaCaller): EndpointA
         )
         const late = await store(setting, signal)
         const status = await untilHeld(signal)
-        const warnings = [...checked.warnings, ...late, ...status.warnings, ...droppedHosts(before, setting)]
+        const warnings = [...checked.warnings, ...late, ...status.warnings, ...changeWarnings(before, setting, change)]
         return { ...status, warnings: [...new Set(warnings)] }
       }),
     remove: (options = {}) =>

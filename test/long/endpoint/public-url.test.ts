@@ -161,6 +161,15 @@ describe('long: the public URL of one container', () => {
     expect(await one.ok('address set --url https://s3.example')).to.include(`overrides ${url}`)
   })
 
+  it('prints the way back from a change, and warns of a URL that stays', async () => {
+    const one = machine('one')
+    expect(await one.ok('address set --name new.example')).to.include('is gone: holdfast address set --url none')
+    expect(await one.ok('address set --name none --console-url https://s3.example:8443')).to.include(
+      'To go back: holdfast address set --name new.example --console-url none',
+    )
+    await one.ok('address set --console-url none')
+  })
+
   it("warns of an operator's certificate that lacks the name, until it is replaced", async () => {
     const one = machine('one')
     const authority = await testAuthority()

@@ -80,6 +80,7 @@ export const runbooks: readonly Runbook[] = [
   ['quota set --cluster --bytes *', { args: 'quota set --cluster --bytes 40TiB' }],
   ['quota set .volumes --bytes *', { by: 'test/cli/volumes/volumes.test.ts' }],
   ['erasure **', { by: 'test/long/erasure/erasure.test.ts' }],
+  ['mb videos', { by: 'test/long/first-year/first-year.test.ts' }],
   ['mb photos', { by: 'test/long/erasure/erasure.test.ts' }],
   ['volume **', { by: 'test/cli/volumes/volumes.test.ts' }],
   ['nbd', { by: 'test/long/volumes/nbd-clients.test.ts' }],

@@ -5,11 +5,12 @@ import { join } from 'node:path'
 import type { Prng } from '../../src/base/prng.ts'
 import { flipPieces } from '../../src/main/drill/damage.ts'
 import type { Fsck } from '../../src/sdk/api/maintenance-types.ts'
+import { isFiring } from './checks/alerts.ts'
 import type { S3Load } from './load/s3-load.ts'
 import { volumeName } from './load/volume.ts'
 import type { VolumeLoad } from './load/volume-load.ts'
 import type { Sampler } from './sampler.ts'
-import { diskPath, eventually, type Process, type Server, type Service, type Sites } from './sites.ts'
+import { eventually, killAll, send, type Process, type Server, type Service, type Sites, waitMaxMs } from './sites.ts'
 
 export interface Target {
   readonly sites: Sites
@@ -28,16 +29,12 @@ interface Fault {
   inject(target: Target): Promise<void>
 }
 
-function send(processes: readonly Process[], signal: NodeJS.Signals): void {
-  if (processes.length === 0) throw new Error(`there is no process for ${signal}`)
-  for (const { pid } of processes) process.kill(pid, signal)
-}
+/** With this exit code, a server asks its unit for a restart. */
+const restartCode = 75
 
 function kill({ sampler }: Target, processes: readonly Process[]): void {
   sampler.expectEnd(processes)
-  // No process may see another one die.
-  send(processes, 'SIGSTOP')
-  send(processes, 'SIGKILL')
+  killAll(processes)
 }
 
 /** The machine's supervisor restarts the process. */
@@ -64,13 +61,14 @@ export const faults = {
   'kill-storage': killOne('storage'),
   'kill-gateway': killOne('s3'),
   'kill-replicator': killOne('replicator'),
+  'kill-archiver': killOne('archiver'),
   'kill-nbd': {
     async inject(target) {
       const { sites, volume } = target
       volume.crashed()
       kill(target, sites.nbd.processes)
       await sites.nbd.ended()
-      await sites.startNbd('--take-over', volumeName)
+      await sites.startNbd(['--take-over', volumeName])
     },
   },
   /** The machine sends no reset, as after a power failure. Its page cache survives. */
@@ -94,6 +92,46 @@ export const faults = {
       await victim.start(sites.signal)
     },
   },
+  roll: {
+    async inject({ sites, sampler }) {
+      let restarted = 0
+      const restarts = sites.servers.map(async (server) => {
+        sampler.expectEnd(server.processes)
+        const code = await server.ended()
+        if (code !== restartCode) throw new Error(`the server stopped with exit code ${code}`)
+        restarted++
+        await server.start(sites.signal)
+      })
+      const roll = async (): Promise<void> => {
+        await sites.run('upgrade --roll --restart', '', restarts.length * waitMaxMs)
+        if (restarted < restarts.length) throw new Error(`only ${restarted} machines have restarted`)
+      }
+      await Promise.all([roll(), ...restarts])
+    },
+  },
+  /** A tmpfs cannot fail, so the disk is gone when its node restarts. It is replaced once the alert has arrived. */
+  'replace-disk': {
+    isFatal: true,
+    async inject(target) {
+      const { sites, sampler, victim, random } = target
+      const [{ name }, path] = [victim.machine, victim.paths[random.below(victim.paths.length)]!]
+      const running = (kind: string): Process[] => victim.processes.filter(({ command }) => command === kind)
+      await victim.machine.run(`umount --lazy ${path}`)
+      // The archiver moves if its files were on that disk.
+      sampler.expectEnd(running('archiver'))
+      kill(target, running('storage'))
+      await eventually('the alert arrives', sites.signal, () => {
+        if (!isFiring(sites.chat.messages(), 'DISK_FAILED', name)) throw new Error(sites.chat.messages().at(-1))
+      })
+      await eventually('the disk has failed', sites.signal, async () => {
+        const { codes } = await sites.status()
+        if (!codes.some(({ code }) => code === 'DISK_FAILED')) throw new Error(JSON.stringify(codes))
+      })
+      await victim.mountEmptyDisk(path)
+      sampler.expectEnd([...running('storage'), ...running('archiver')])
+      await sites.run(`disk replace ${name}:${path}`)
+    },
+  },
   'silent-machine': { inject: (target) => unplugged(target, target.victim, () => target.hold()) },
   'pause-machine': {
     async inject(target) {
@@ -107,7 +145,7 @@ export const faults = {
   'corrupt-blocks': {
     async inject({ sites, s3, victim, random }) {
       const first = random.below(s3.coldSamples.length - 2)
-      const { count, atMs } = await flipPieces([victim.disk], s3.coldSamples.slice(first, first + 3))
+      const { count, atMs } = await flipPieces(victim.disks, s3.coldSamples.slice(first, first + 3))
       if (count === 0) throw new Error('the disk has none of the blocks to corrupt')
       await sites.run(`scrub start --node ${victim.file.storage.find(({ pid }) => pid !== 0)!.id}`)
       await eventually('the corruption is found and repaired', sites.signal, async () => {
@@ -121,11 +159,13 @@ export const faults = {
   /** Another program takes every free byte, also the node's reserve. */
   'fill-disk': {
     async inject(target) {
-      const { machine, disk } = target.victim
-      const output = await machine.run(`LC_ALL=C cat /dev/zero 2>&1 >${diskPath}/filler || true`)
-      if (!output.includes('No space left')) throw new Error(`the disk was not filled: ${output}`)
+      const { machine, paths, disks } = target.victim
+      for (const path of paths) {
+        const output = await machine.run(`LC_ALL=C cat /dev/zero 2>&1 >${path}/filler || true`)
+        if (!output.includes('No space left')) throw new Error(`the disk was not filled: ${output}`)
+      }
       await target.hold()
-      rmSync(join(disk, 'filler'))
+      for (const disk of disks) rmSync(join(disk, 'filler'))
     },
   },
 } as const satisfies Record<string, Fault>
@@ -133,10 +173,15 @@ export const faults = {
 export type FaultKind = keyof typeof faults
 export const faultKinds = Object.keys(faults) as FaultKind[]
 
-/** Each of `kinds` once in a random order, again and again. The only NBD gateway is killed just once, and first. */
+/** These spare no process of their kind. They come once and at the start, so that a leak has time to show. */
+export const openingFaults: readonly FaultKind[] = ['roll', 'kill-nbd']
+/** These fill the buffers of repair, decoding and catching up, which must happen in the warm-up. */
+const warmingFaults: readonly FaultKind[] = ['replace-disk', 'silent-machine', 'cut-second-site']
+
+/** After those, each of `kinds` comes once in a random order, again and again. */
 export function* faultOrder(kinds: readonly FaultKind[], random: Prng): Generator<FaultKind, void> {
-  if (kinds.includes('kill-nbd')) yield 'kill-nbd'
-  const repeated = kinds.filter((kind) => kind !== 'kill-nbd')
+  yield* [...openingFaults, ...warmingFaults].filter((kind) => kinds.includes(kind))
+  const repeated = kinds.filter((kind) => !openingFaults.includes(kind))
   while (repeated.length > 0) {
     for (const left = [...repeated]; left.length > 0; ) yield* left.splice(random.below(left.length), 1)
   }

@@ -1,9 +1,11 @@
 /** The checks after the load of a soak has stopped. Each rejects, or adds findings to the journal and the models. */
 
 import { isDeepStrictEqual } from 'node:util'
+import type { ErasureStatus } from '../../src/sdk/api/erasure-types.ts'
 import type { Fsck } from '../../src/sdk/api/maintenance-types.ts'
 import { type CheckedBucket, openUploads } from './load/buckets.ts'
 import type { Gateway } from './load/gateway.ts'
+import { coldCodedBytes } from './load/s3-load.ts'
 import { eventually, type Server, type Sites } from './sites.ts'
 
 /** Waits until the rules have removed all that they must. The models notice if they remove more. */
@@ -32,10 +34,26 @@ export async function checkCopies(sites: Sites, first: Gateway, second: Gateway,
   }
 }
 
+/** Compares the listing with the model, and reads every byte. */
+export async function checkBucket(gateway: Gateway, bucket: CheckedBucket): Promise<void> {
+  for (const [key, versions] of await bucket.list(gateway, ''))
+    for (const version of versions) await bucket.getVersion(gateway, key, version)
+}
+
+export function checkCoded(sites: Sites): Promise<void> {
+  return eventually('all large objects are coded', sites.signal, async () => {
+    const status = await sites.report<ErasureStatus>('erasure status')
+    if (status.codedBytes < coldCodedBytes || status.pendingBytes > 0) throw new Error(JSON.stringify(status))
+  })
+}
+
 export async function checkCluster(sites: Sites, servers: readonly Server[]): Promise<void> {
   await sites.untilHealthy(servers)
   const report = await sites.report<Fsck>('fsck --deep --timeout 120s', servers)
   const { verdict, chunks, copiesRead, copiesUnread } = report
-  if (verdict !== 'whole' || chunks === 0 || copiesUnread > 0 || copiesRead < chunks * servers.length)
+  const { stripes } = await sites.report<ErasureStatus>('erasure status', servers)
+  // A stripe has up to six members, with one replica each.
+  const leastCopies = chunks * servers.length - 6 * stripes * (servers.length - 1)
+  if (verdict !== 'whole' || chunks === 0 || copiesUnread > 0 || copiesRead < leastCopies)
     throw new Error(`fsck at ${servers[0]?.machine.name}: ${JSON.stringify(report)}`)
 }

@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { hasNamespaces } from '../support/endpoint/network.ts'
+import { unmet } from '../support/requires.ts'
 import { type FaultKind, faultKinds } from './faults.ts'
 import { type Settings, Soak } from './run.ts'
-import { Sites } from './sites.ts'
+import { Sites, soakNeeds } from './sites.ts'
 import { summaryOf } from './summary.ts'
 
 const usage = `Usage: npm run soak -- [--minutes 60] [--seed N] [--fault-every SECONDS] [--faults KIND,...] [--out FILE]
@@ -77,10 +77,9 @@ async function soak(settings: Settings, out: string | undefined): Promise<number
 function main(): Promise<number> | number {
   try {
     const { out, ...settings } = readArguments()
-    if (hasNamespaces()) return soak(settings, out)
-    console.error(
-      'The soak needs Linux and root, to make namespaces, and the programs unshare, nsenter, ip and bridge.',
-    )
+    const missing = unmet(soakNeeds())
+    if (missing.length === 0) return soak(settings, out)
+    console.error(`The soak needs Linux and root. It lacks: ${missing.join(', ')}.`)
   } catch (error) {
     console.error(`${(error as Error).message}\n${usage}`)
   }

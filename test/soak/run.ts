@@ -2,18 +2,21 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { Prng } from '../../src/base/prng.ts'
+import { falseAlarms } from './checks/alerts.ts'
 import { type FailedRequest, outageMs, unexplained } from './checks/availability.ts'
 import type { Interval } from './checks/object-model.ts'
-import { type Judged, judgedRunMinMs, judgeResources, type Series } from './checks/resources.ts'
-import { type FaultKind, faultOrder, faults, victimOf } from './faults.ts'
-import { checkCluster, checkCopies, checkLifecycle } from './final-checks.ts'
+import { aboveCeilings, type Judged, judgedRunMinMs, judgeResources, type Series } from './checks/resources.ts'
+import { type FaultKind, faultOrder, faults, openingFaults, victimOf } from './faults.ts'
+import { checkBucket, checkCluster, checkCoded, checkCopies, checkLifecycle } from './final-checks.ts'
 import { createBuckets, setLifecycleRules } from './load/buckets.ts'
 import { buckets, Gateway } from './load/gateway.ts'
 import { Journal } from './load/journal.ts'
+import { createRewoundBucket, rewindOnce } from './load/rewind-load.ts'
 import { S3Load } from './load/s3-load.ts'
 import { VolumeLoad } from './load/volume-load.ts'
+import { addArchive, makeLastPoint, restoreFromArchive, restoreFromJournal } from './restores.ts'
 import { Sampler } from './sampler.ts'
-import { diskMiB, eventually, type Sites } from './sites.ts'
+import { diskMiB, diskPaths, eventually, floatingAddress, type Server, type Sites } from './sites.ts'
 
 export interface Settings {
   readonly runMs: number
@@ -26,6 +29,7 @@ export interface Settings {
 export interface FaultRecord extends Interval {
   readonly kind: FaultKind
   readonly s3OutageMs: number
+  readonly addressOutageMs: number
   readonly volumeOutageMs: number
 }
 
@@ -34,7 +38,7 @@ export interface Result {
   /** Empty if the soak has passed. */
   readonly failures: readonly string[]
   readonly counts: Readonly<Record<string, number>>
-  /** The bytes that clients wrote, in sizes of a disk. Each disk gets a replica of them all. */
+  /** The bytes that clients wrote, in sizes of a machine's disks. Each machine gets a replica of them all. */
   readonly diskFills: number
   readonly faults: readonly FaultRecord[]
   readonly failedRequests: readonly FailedRequest[]
@@ -48,7 +52,7 @@ const sampleEveryMs = { short: 5000, long: 15_000 }
 const calmMs = 5000
 /** A fault lasts a quarter of the time between two, within these bounds. A node is declared down after 10 s. */
 const holdMs = { min: 13_000, max: 40_000 }
-const diskFillsMin = 3
+const diskFillsMin = 1.5
 
 export class Soak {
   readonly #settings: Settings
@@ -58,6 +62,7 @@ export class Soak {
   readonly #journal = new Journal()
   readonly #sampler: Sampler
   readonly #gateways: readonly Gateway[]
+  readonly #floating: Gateway
   readonly #second: Gateway
   readonly #s3: S3Load
   readonly #volume: VolumeLoad
@@ -71,7 +76,8 @@ export class Soak {
     this.#say = say
     this.#random = new Prng(settings.seed)
     this.#sampler = new Sampler(sites)
-    this.#gateways = sites.servers.map((server) => new Gateway(sites.dialer, server))
+    this.#floating = new Gateway(sites.dialer, sites.servers[0], floatingAddress)
+    this.#gateways = [...sites.servers.map((server) => new Gateway(sites.dialer, server)), this.#floating]
     this.#second = new Gateway(sites.dialer, sites.second)
     this.#s3 = new S3Load(this.#gateways, this.#journal, this.#random.fork('s3'))
     this.#volume = new VolumeLoad(sites, this.#journal, this.#random.fork('volume'))
@@ -87,11 +93,15 @@ export class Soak {
       const pause = (): Promise<void> => delay(everyMs, undefined, { signal }).catch(() => undefined)
       while (!signal.aborted) await Promise.all([this.#sampler.sample(), pause()])
     })
-    const load = Promise.all([this.#s3.run(signal), this.#volume.run(signal), sampling])
+    const random = this.#random.fork('rewind')
+    const rewind = (): Promise<number> => rewindOnce(this.#sites, this.#floating, this.#journal, random)
+    const rewinding = this.#journal.repeat('rewind', signal, rewind)
+    const load = Promise.all([rewinding, this.#s3.run(signal), this.#volume.run(signal), sampling])
     const isComplete = await this.#attempt(() => this.#injectFaults())
     stop.abort()
     await load
     this.#say('the load has stopped')
+    this.#failures.push(...falseAlarms(this.#sites.chat.messages(), this.#faults))
     await this.#verify()
     return this.#result(isComplete)
   }
@@ -119,7 +129,12 @@ export class Soak {
         s3!.secretAccessKey,
       )
     }
-    await Promise.all([this.#s3.prepare(), this.#volume.prepare()])
+    await createRewoundBucket(this.#gateways[0]!)
+    await sites.run(`erasure set ${buckets.plain} 4+2 --after 10s`)
+    await sites.run(`address set ${floatingAddress}`)
+    sites.nbd.machine.write('/run/chat.url', sites.chat.url, 0o600)
+    await sites.run('alert add chat --url-file /run/chat.url')
+    await Promise.all([this.#s3.prepare(), this.#volume.prepare(), addArchive(sites, this.#settings.runMs)])
     await sites.untilHealthy()
   }
 
@@ -132,12 +147,13 @@ export class Soak {
     const endMs = Date.now() + runMs
     let nextMs = Date.now() + faultEveryMs
     for (const kind of faultOrder(kinds, this.#random.fork('faults'))) {
+      if (openingFaults.includes(kind)) nextMs = Math.min(nextMs, Date.now() + calmMs)
       if (nextMs + calmMs > endMs) break
       await wait(nextMs - Date.now())
       const leader = (await sites.untilHealthy()).meta.find(({ role }) => role === 'leader')?.address ?? ''
       const victim = victimOf(kind, sites, leader, spared, random)
       const startMs = Date.now()
-      const hasVictim = kind !== 'kill-nbd' && kind !== 'cut-second-site'
+      const hasVictim = !openingFaults.includes(kind) && kind !== 'cut-second-site'
       this.#say(`${kind}${hasVictim ? ` on ${victim.machine.name} (${victim.address})` : ''}; the leader is ${leader}`)
       try {
         const loads = { s3: this.#s3, volume: this.#volume }
@@ -166,17 +182,33 @@ export class Soak {
   async #verify(): Promise<void> {
     const [sites, first, checked] = [this.#sites, this.#gateways[0]!, [this.#s3.plain, this.#s3.versioned]]
     const steps = [
-      () => this.#volume.verify(),
+      () => this.#volume.close(),
+      () => this.#volume.verify(sites.servers),
       () => checkLifecycle(sites, first, checked),
       () => this.#s3.checkLock(first),
       ...checked.map((bucket) => () => checkCopies(sites, first, this.#second, bucket)),
+      () => checkCoded(sites),
+      () => makeLastPoint(sites),
       () => checkCluster(sites, sites.servers),
       () => checkCluster(sites, [sites.second]),
+      () => this.#verifyRestore('journal', restoreFromJournal),
+      () => this.#verifyRestore('archive', restoreFromArchive),
     ]
     for (const step of steps) {
       sites.signal.throwIfAborted()
       await this.#attempt(step)
     }
+  }
+
+  async #verifyRestore(source: string, restore: (sites: Sites) => Promise<readonly Server[]>): Promise<void> {
+    this.#say(`restore from the ${source}`)
+    const sites = this.#sites
+    const servers = await restore(sites)
+    const gateway = new Gateway(sites.dialer, sites.servers[0], servers[0]!.address)
+    for (const bucket of [this.#s3.plain, this.#s3.versioned]) await checkBucket(gateway, bucket)
+    await this.#s3.checkLock(gateway)
+    await this.#volume.verify(servers)
+    this.#journal.count(`restores from the ${source}`)
   }
 
   #result(isComplete: boolean): Result {
@@ -186,15 +218,21 @@ export class Soak {
     const { runMs } = this.#settings
     const isJudged = isComplete && runMs >= judgedRunMinMs
     const resources = isJudged ? judgeResources(series, runMs) : { judged: [], failures: [] }
-    const diskFills = writtenBytes / 2 ** 20 / diskMiB
+    const diskFills = writtenBytes / 2 ** 20 / diskMiB / diskPaths.length
+    // A roll excuses only the clients that use a machine's own address.
+    const isUnaffectedByRoll = ({ what }: FailedRequest): boolean =>
+      [`probe-${floatingAddress}:`, 'rewind:', 'volume:', 'snapshots:'].some((client) => what.startsWith(client))
+    const unplanned = this.#faults.filter(({ kind }) => kind !== 'roll')
+    const unexcused = failed.flatMap((one) => unexplained([one], isUnaffectedByRoll(one) ? unplanned : this.#faults))
     const failures = [
       ...findings,
       ...models.flatMap((model) => model.findings),
       ...this.#failures,
       ...crashes,
+      ...aboveCeilings(series),
       ...resources.failures,
       ...(isJudged && diskFills < diskFillsMin ? [`the load filled the disks fewer than ${diskFillsMin} times`] : []),
-      ...unexplained(failed, this.#faults).map(
+      ...unexcused.map(
         ({ what, endMs }) => `a request failed without a fault at ${new Date(endMs).toISOString()}: ${what}`,
       ),
     ]
@@ -206,6 +244,7 @@ export class Soak {
       faults: this.#faults.map((fault) => ({
         ...fault,
         s3OutageMs: outageMs(successes.s3, fault),
+        addressOutageMs: outageMs(successes.address, fault),
         volumeOutageMs: outageMs(successes.volume, fault),
       })),
       failedRequests: failed,

@@ -4,12 +4,12 @@ import { readdirSync, readFileSync, readlinkSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { allocatedBytes } from '../../bench/lib/usage.ts'
 import { countDescriptors, type Resource, type Series } from './checks/resources.ts'
-import { diskMiB, type Process, type Sites } from './sites.ts'
+import { diskMiB, diskPaths, isHealthy, type Process, type Sites } from './sites.ts'
 
 const MiB = 2 ** 20
 
 interface Usage {
-  /** Empty until the first report of heap-probe-program.ts. */
+  /** Only the resident memory until the first report of heap-probe-program.ts. */
   readonly memory: [Resource, number][]
   readonly descriptors: number
 }
@@ -40,9 +40,13 @@ function usageOf(pid: number): Usage | undefined {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8')
     const ownPid = /^NSpid:.*\b(\d+)$/m.exec(status)
-    if (ownPid === null) return undefined
+    const residentKiB = /^VmRSS:\s*(\d+)/m.exec(status)
+    if (ownPid === null || residentKiB === null) return undefined
     return {
-      memory: memoryOf(readFileSync(`/proc/${pid}/root/run/heap-${ownPid[1]}`, 'utf8')),
+      memory: [
+        ['resident MiB', Number(residentKiB[1]) / 1024],
+        ...memoryOf(readFileSync(`/proc/${pid}/root/run/heap-${ownPid[1]}`, 'utf8')),
+      ],
       descriptors: countDescriptors(openFilesOf(pid)),
     }
   } catch {
@@ -75,20 +79,20 @@ export class Sampler {
     const status = await this.#sites.status().catch(() => undefined)
     const leader = status?.meta.find(({ role }) => role === 'leader')?.address
     this.#sampleProcesses(servers.find(({ address }) => leader?.startsWith(`${address}:`))?.machine.name)
-    for (const { machine, disk, dir } of [...servers, second]) {
-      const { blocks, bfree, bsize } = statfsSync(disk)
-      this.#add('disk MiB', machine.name, ((blocks - bfree) * bsize) / MiB)
+    for (const { machine, disks, dir } of [...servers, second]) {
+      const used = disks.map((disk) => statfsSync(disk)).map(({ blocks, bfree, bsize }) => (blocks - bfree) * bsize)
+      this.#add('disk MiB', machine.name, used.reduce((sum, bytes) => sum + bytes) / used.length / MiB)
       const logBytes = allocatedBytes(join(dir, 'meta/raft-segments'))
       this.#add('Raft log MiB', machine.name, logBytes / MiB)
       this.#add('metadata MiB', machine.name, (allocatedBytes(join(dir, 'meta')) - logBytes) / MiB)
     }
     // The disks fill with deleted data whatever happens, so their use alone would not show space that never returns.
-    const space = status?.verdict === 'healthy' && status.space
+    const space = status && isHealthy(status) && status.space
     if (!space) return
     this.#add(
       'occupied MiB',
       'the cluster',
-      servers.length * diskMiB - (space.freeBytes + space.reclaimableBytes) / MiB,
+      servers.length * diskPaths.length * diskMiB - (space.freeBytes + space.reclaimableBytes) / MiB,
     )
   }
 

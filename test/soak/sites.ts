@@ -1,5 +1,6 @@
 /**
- * The machines of a soak: three servers, a fourth that is the second site, and a client with the NBD gateway.
+ * The machines of a soak: three servers, a fourth that is the second site, and a client with the NBD gateway, the
+ * alert target and the archive's store.
  *
  * Each data disk is a small tmpfs in its machine's mount namespace. The data directories, with the logs, are below `root`.
  */
@@ -11,22 +12,32 @@ import { fileURLToPath } from 'node:url'
 import { quoted } from '../../src/drills/schedule.ts'
 import { type ClusterFile, readClusterFile } from '../../src/main/local/cluster-file.ts'
 import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
+import { addressNeeds, startUnit } from '../support/address/unit.ts'
+import { type Chat, startChat } from '../support/alerts/chat.ts'
 import { Dialer } from '../support/endpoint/client.ts'
 import { type Machine, Network, type Program } from '../support/endpoint/network.ts'
+import { type OtherStore, startMinioOn } from '../support/peers/minio-machine.ts'
+import type { Requirement } from '../support/requires.ts'
 import { childrenOf } from '../support/server/machines.ts'
 
 export const diskMiB = 320
-export const diskPath = '/run/disk'
+export const diskPaths: readonly string[] = ['/run/disk-1', '/run/disk-2']
+export const floatingAddress = '10.0.0.10'
+const clientAddress = '10.0.0.100'
 export const lifecycleDayMs = 5000
 const holdfast = fileURLToPath(new URL('../../../bin/holdfast', import.meta.url))
 const heapProbe = new URL('heap-probe-program.js', import.meta.url).href
-const waitMaxMs = 180_000
+export const waitMaxMs = 180_000
 const pollMs = 500
+
+export function soakNeeds(): Requirement[] {
+  return [...addressNeeds(), 'minio', 'curl']
+}
 
 export interface Process {
   /** As the host sees it. */
   readonly pid: number
-  /** The word after `holdfast`. */
+  /** The word after `holdfast`, or `archiver`. */
   readonly command: string
 }
 
@@ -35,10 +46,30 @@ function processesBelow(pid: number): Process[] {
     const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
     const [program = '', , command = ''] = words.filter((word) => !word.startsWith('-'))
     const isHoldfast = /(^|\/)node$/.test(program) && /^[a-z\d]+$/.test(command)
-    return [...(isHoldfast ? [{ pid, command }] : []), ...childrenOf(pid).flatMap(processesBelow)]
+    const isArchiver = words.some((word) => word.startsWith('--archive-dir'))
+    return [
+      ...(isHoldfast ? [{ pid, command: isArchiver ? 'archiver' : command }] : []),
+      ...childrenOf(pid).flatMap(processesBelow),
+    ]
   } catch {
     return [] // it has just ended
   }
+}
+
+export function send(processes: readonly Process[], signal: NodeJS.Signals): void {
+  if (processes.length === 0) throw new Error(`there is no process for ${signal}`)
+  for (const { pid } of processes) process.kill(pid, signal)
+}
+
+export function killAll(processes: readonly Process[]): void {
+  // No process may see another one die.
+  send(processes, 'SIGSTOP')
+  send(processes, 'SIGKILL')
+}
+
+/** The disks are too small for the temporary cluster of a rehearsal, which the status reports. */
+export function isHealthy({ verdict, codes }: ClusterStatus): boolean {
+  return verdict === 'healthy' || codes.map(({ code }) => code).join() === 'REHEARSAL_SKIPPED'
 }
 
 /** Polls slowly, because most checks start a process. `check` throws to say what is missing. */
@@ -68,9 +99,9 @@ export class Service {
   }
 
   /** Resolves when it is ready. */
-  async launch(args: readonly string[], signal: AbortSignal): Promise<void> {
-    const day = `HOLDFAST_LIFECYCLE_DAY=${lifecycleDayMs}ms`
-    const program = this.machine.spawn(['env', day, `NODE_OPTIONS=--import=${heapProbe}`, holdfast, ...args, '--json'])
+  async launch(command: readonly string[], signal: AbortSignal): Promise<void> {
+    const settings = [`HOLDFAST_LIFECYCLE_DAY=${lifecycleDayMs}ms`, 'HOLDFAST_SMALL_LEVELDB=on']
+    const program = this.machine.spawn(['env', ...settings, `NODE_OPTIONS=--import=${heapProbe}`, ...command, '--json'])
     this.#program = program
     program.child.stderr?.on('data', (piece: Buffer) => appendFileSync(this.#log, piece))
     let isReady = false
@@ -90,10 +121,12 @@ export class Service {
 export class Server extends Service {
   readonly address: string
   readonly dir: string
+  readonly paths: readonly string[]
 
-  constructor(machine: Machine, root: string, address: string) {
+  constructor(machine: Machine, root: string, address: string, paths: readonly string[]) {
     super(machine, root)
     this.address = address
+    this.paths = paths
     this.dir = join(root, machine.name)
   }
 
@@ -101,14 +134,23 @@ export class Server extends Service {
     return readClusterFile(this.dir)!
   }
 
-  /** Where this process finds the machine's data disk. */
-  get disk(): string {
-    return `/proc/${this.machine.pid}/root${diskPath}`
+  /** Where this process finds the machine's data disks. */
+  get disks(): string[] {
+    return this.paths.map((path) => `/proc/${this.machine.pid}/root${path}`)
+  }
+
+  async mountEmptyDisk(path: string): Promise<void> {
+    await this.machine.run(`mkdir -p ${path}; mount -t tmpfs -o size=${diskMiB}m,mode=755 disk ${path}`)
+  }
+
+  /** Runs `holdfast WORDS` on this machine. Rejects if it fails. */
+  async run(words: string, variables: readonly string[] = []): Promise<void> {
+    await this.machine.run(quoted(['env', ...variables, holdfast, ...words.split(' ')]))
   }
 
   /** Without `flags`, it keeps those of its last start. */
   start(signal: AbortSignal, flags: readonly string[] = []): Promise<void> {
-    return this.launch(['server', '--data', this.dir, ...flags], signal)
+    return this.launch([`${holdfast}-launch`, 'server', '--data', this.dir, ...flags], signal)
   }
 }
 
@@ -120,6 +162,8 @@ export class Sites {
   second!: Server
   nbd!: Service
   dialer!: Dialer
+  chat!: Chat
+  vault!: OtherStore
 
   /** `signal` ends every wait. */
   constructor(root: string, signal: AbortSignal) {
@@ -131,47 +175,63 @@ export class Sites {
     return join(this.root, 'nbd.socket')
   }
 
+  get vaultKey(): string[] {
+    const { accessKeyId, secretAccessKey } = this.vault.key
+    return [`AWS_ACCESS_KEY_ID=${accessKeyId}`, `AWS_SECRET_ACCESS_KEY=${secretAccessKey}`]
+  }
+
   /** Call `stop` also if this fails. */
   async start(): Promise<void> {
     const { signal } = this
     this.network = await Network.start()
-    this.servers = [await this.#add('a', 1), await this.#add('b', 2), await this.#add('c', 3)]
-    this.second = await this.#add('second', 4)
-    this.nbd = new Service(await this.network.add('client', ['10.0.0.100']), this.root)
+    this.servers = [await this.add('a', 1), await this.add('b', 2), await this.add('c', 3)]
+    this.second = await this.add('second', 4, diskPaths.slice(0, 1))
+    this.nbd = new Service(await this.network.add('client', [clientAddress]), this.root)
     this.dialer = new Dialer(this.nbd.machine)
+    this.chat = await startChat(this.nbd.machine, clientAddress)
+    this.vault = await startMinioOn(this.nbd.machine, `${clientAddress}:9000`, join(this.root, 'vault'))
+    for (const { machine } of this.servers) startUnit(machine)
     const [first, ...others] = this.servers
     const start = (server: Server, ...flags: string[]): Promise<void> =>
-      server.start(signal, [...flags, '--machine', server.machine.name, '--disk', diskPath, '--backup-interval', '2m'])
+      server.start(signal, [
+        ...flags,
+        '--machine',
+        server.machine.name,
+        '--disk',
+        ...server.paths,
+        '--backup-interval',
+        '2m',
+      ])
     await Promise.all([start(first, '--init'), start(this.second, '--init')])
     const token = join(first.dir, 'join-token')
     await Promise.all(others.map((server) => start(server, '--join', first.address, '--token-file', token)))
     await this.untilHealthy()
   }
 
-  async #add(name: string, number: number): Promise<Server> {
+  async add(name: string, number: number, paths: readonly string[] = diskPaths): Promise<Server> {
     const address = `10.0.0.${number}`
-    const machine = await this.network.add(name, [address])
-    await machine.run(`mkdir ${diskPath}; mount -t tmpfs -o size=${diskMiB}m,mode=755 disk ${diskPath}`)
-    return new Server(machine, this.root, address)
+    const server = new Server(await this.network.add(name, [address]), this.root, address, paths)
+    for (const path of paths) await server.mountEmptyDisk(path)
+    return server
   }
 
   #clusterFlags(servers: readonly Server[]): string[] {
     return ['--dir', servers[0]!.dir, '--meta', servers.map(({ address }) => `${address}:7400`).join()]
   }
 
-  startNbd(...flags: readonly string[]): Promise<void> {
-    const args = ['nbd', '--socket', this.nbdSocket, ...this.#clusterFlags(this.servers), ...flags]
+  startNbd(flags: readonly string[] = [], servers: readonly Server[] = this.servers): Promise<void> {
+    const args = [holdfast, 'nbd', '--socket', this.nbdSocket, ...this.#clusterFlags(servers), ...flags]
     return this.nbd.launch(args, this.signal)
   }
 
   #commandLine(words: string, servers: readonly Server[]): string {
-    const command = quoted([holdfast, ...words.split(' '), ...this.#clusterFlags(servers)])
+    const command = quoted(['env', ...this.vaultKey, holdfast, ...words.split(' '), ...this.#clusterFlags(servers)])
     return `XDG_CONFIG_HOME=${quoted([this.root])} ${command}`
   }
 
   /** Runs `holdfast WORDS` on the client. Rejects if it fails. */
-  async run(words: string, input: string = ''): Promise<void> {
-    const command = this.#commandLine(`${words} --timeout 60s`, this.servers)
+  async run(words: string, input: string = '', timeoutMs: number = 60_000): Promise<void> {
+    const command = this.#commandLine(`${words} --timeout ${timeoutMs}ms`, this.servers)
     await this.nbd.machine.run(`printf %s ${quoted([input])} | ${command}`)
   }
 
@@ -185,7 +245,7 @@ export class Sites {
   }
 
   status(servers: readonly Server[] = this.servers): Promise<ClusterStatus> {
-    return this.report('status --timeout 3s', servers)
+    return this.report('status --timeout 10s', servers)
   }
 
   /** Waits until each of the servers has a voting member, a storage node and a gateway, and replication has caught up. */
@@ -199,7 +259,7 @@ export class Sites {
         gateways.filter(({ state }) => state === 'up'),
       ].map(({ length }) => length)
       const isCopied = replication.every(({ state, lagSeconds }) => state === 'following' && lagSeconds < 10)
-      if (verdict === 'healthy' && up.every((count) => count === servers.length) && isCopied) return status
+      if (isHealthy(status) && up.every((count) => count === servers.length) && isCopied) return status
       throw new Error(JSON.stringify({ verdict, codes, up, replication }))
     })
   }

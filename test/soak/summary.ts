@@ -1,5 +1,6 @@
 /** The text that a soak prints at its end. */
 
+import { memoryCeilings } from './checks/ceilings.ts'
 import { judgedRunMinMs } from './checks/resources.ts'
 import type { FaultRecord, Result } from './run.ts'
 
@@ -12,7 +13,11 @@ function faultTable(faults: readonly FaultRecord[]): string[] {
     const all = faults.filter((fault) => fault.kind === kind)
     const longest = (msOf: (fault: FaultRecord) => number): string =>
       `${(Math.max(...all.map(msOf)) / 1000).toFixed(1)} s`
-    const outages = [longest((one) => one.s3OutageMs), longest((one) => one.volumeOutageMs)]
+    const outages = [
+      longest((one) => one.s3OutageMs),
+      longest((one) => one.addressOutageMs),
+      longest((one) => one.volumeOutageMs),
+    ]
     return row(
       kind,
       String(all.length),
@@ -20,7 +25,7 @@ function faultTable(faults: readonly FaultRecord[]): string[] {
       longest((one) => one.endMs - one.startMs),
     )
   })
-  return [row('Longest per fault', 'count', 'S3 outage', 'volume outage', 'until healthy'), ...rows]
+  return [row('Longest per fault', 'count', 'S3 outage', 'address outage', 'volume outage', 'until healthy'), ...rows]
 }
 
 /** For each resource, the series that rose the most. */
@@ -32,13 +37,23 @@ function growthLines({ growth }: Result): string[] {
   return [`The steepest of ${growth.length} series, as medians after the warm-up:`, ...steepest.values()]
 }
 
+function memoryLine({ series }: Result): string {
+  const peaks = Object.entries(memoryCeilings).map(([kind, ceiling]) => {
+    const own = series.filter(({ resource, subject }) => resource === 'resident MiB' && subject === kind)
+    const peak = Math.max(0, ...own.flatMap(({ samples }) => samples.map(([, value]) => value)))
+    return `${kind} ${Math.round(peak)} of ${ceiling}`
+  })
+  return `Most resident MiB: ${peaks.join(', ')}.`
+}
+
 export function summaryOf(result: Result): string {
   const { settings, failures, counts, diskFills, faults, failedRequests } = result
   const done = Object.entries(counts).map(([kind, count]) => `${count} ${kind}`)
   return [
     `Load: ${done.join(', ')}.`,
-    `It wrote ${diskFills.toFixed(1)} times the size of a disk. ${failedRequests.length} requests failed.`,
+    `It wrote ${diskFills.toFixed(1)} times the size of a machine's disks. ${failedRequests.length} requests failed.`,
     ...faultTable(faults),
+    memoryLine(result),
     ...growthLines(result),
     ...failures.slice(0, failuresShown).map((failure) => `FAILED: ${failure}`),
     `The soak with seed ${settings.seed} ${failures.length === 0 ? 'passed' : `failed ${failures.length} checks`}.`,

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { familyOf } from '../../../bench/lib/usage.ts'
 import type { Result } from '../../soak/run.ts'
-import { hasNamespaces } from '../../support/endpoint/network.ts'
+import { soakNeeds } from '../../soak/sites.ts'
 import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { isAlive } from '../../support/server/machines.ts'
@@ -15,7 +15,7 @@ import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const main = join(import.meta.dirname, '../../soak/main.js')
 
-requires('ip', { 'permission to create namespaces': hasNamespaces() }).describe('long: the soak command', () => {
+requires(...soakNeeds()).describe('long: the soak command', () => {
   const path = temporaryDirectory()
 
   /** Resolves when the load runs. */
@@ -29,8 +29,8 @@ requires('ip', { 'permission to create namespaces': hasNamespaces() }).describe(
   }
 
   it('passes under faults, and leaves only its samples', async () => {
-    const faults = ['corrupt-blocks', 'kill-machine', 'kill-nbd']
-    const { pids, ended } = await start(`--minutes 1 --seed 1 --fault-every 3 --faults ${faults.join()}`)
+    const faults = ['corrupt-blocks', 'kill-machine', 'kill-nbd', 'replace-disk', 'roll']
+    const { pids, ended } = await start(`--minutes 2.5 --seed 1 --fault-every 3 --faults ${faults.join()}`)
     const [code, output] = await ended
     expect(code, output).to.equal(0)
     expect(pids.filter(isAlive)).to.eql([])
@@ -39,8 +39,18 @@ requires('ip', { 'permission to create namespaces': hasNamespaces() }).describe(
     const result = JSON.parse(readFileSync(path(files[0]!), 'utf8')) as Result
     expect(result.faults.length).to.be.at.least(2)
     expect(result.counts).to.include.keys('puts', 'gets', 'deletes', 'volume trims', 'snapshots', 'expiries')
+    expect(result.counts).to.include.keys('rewinds', 'restores from the journal', 'restores from the archive')
     const subjects = result.series.map(({ subject }) => subject)
-    expect(subjects).to.include.members(['server', 'meta', 'storage', 's3', 'replicator', 'nbd', 'the cluster'])
+    expect(subjects).to.include.members([
+      'server',
+      'meta',
+      'storage',
+      's3',
+      'replicator',
+      'archiver',
+      'nbd',
+      'the cluster',
+    ])
     const probed = result.series.filter(({ resource }) => resource === 'live heap MiB').map(({ subject }) => subject)
     expect(probed).to.include.members(['server', 'meta', 'storage', 's3'])
   })

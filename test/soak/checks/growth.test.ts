@@ -2,7 +2,8 @@
 
 import { expect } from 'chai'
 import { growthOf } from './growth.ts'
-import { countDescriptors, judgeResources, type Series } from './resources.ts'
+import { memoryCeilings } from './ceilings.ts'
+import { aboveCeilings, countDescriptors, judgeResources, type Series } from './resources.ts'
 
 const minutes = Array.from({ length: 720 }, (_, at) => at / 12)
 const sawtooth = (minute: number): number => 40 * (minute % 1)
@@ -45,7 +46,8 @@ describe('the resources of a soak', () => {
     const samples = lived.map((minute): [number, number] => [minute * 60_000, valueAt(minute - from)])
     return { resource: 'memory MiB', subject: 'meta', life: `from ${from}`, samples }
   }
-  const failuresOf = (...series: Series[]): string => judgeResources(series, 3_600_000).failures.join('\n')
+  const failuresOf = (...series: Series[]): string =>
+    [...aboveCeilings(series), ...judgeResources(series, 3_600_000).failures].join('\n')
   const rising = (minute: number): number => 4 * minute
 
   it('ignores the warm-up of a restarted process', () => {
@@ -56,17 +58,55 @@ describe('the resources of a soak', () => {
     const judged = (valueAt: (minute: number) => number): string[] =>
       judgeResources([life(0, 10, valueAt)], 600_000).failures
     expect(judged((minute) => 20 * Math.min(minute, 5))).to.eql([])
-    expect(judged((minute) => 20 * minute)).to.have.length(1)
+    expect(judged((minute) => 20 * minute).join()).to.include('keeps growing')
   })
 
   it('reports a leak that a restart has ended', () => {
     expect(failuresOf(life(0, 35, rising), life(35, 60, sawtooth))).to.include('meta (from 0) keeps growing')
   })
 
-  it("allows for a meta node's write buffer, and for no other process", () => {
-    const filling = life(0, 60, (minute) => (64 * minute) / 60)
-    expect(failuresOf(filling)).to.equal('')
-    expect(failuresOf({ ...filling, subject: 'storage' })).to.include('keeps growing')
+  const jumps =
+    (size: number, ...times: number[]) =>
+    (minute: number): number =>
+      100 + size * times.filter((time) => minute > time).length
+  const failing: Record<string, Series> = {
+    'a meta node that gains 110 MiB an hour': life(0, 60, (minute) => (110 * minute) / 60),
+    'a meta node that gains 55 MiB an hour': life(0, 60, (minute) => (55 * minute) / 60),
+    'two jumps': life(0, 60, jumps(25, 25, 50)),
+    'one late jump': life(0, 60, jumps(49, 56)),
+    'jumps that stop before the last windows': life(0, 60, jumps(20, 20, 28, 36)),
+    'a leak in a process that lives for a third of the run': life(30, 50, (minute) => 100 + rising(minute)),
+  }
+  for (const [name, series] of Object.entries(failing)) {
+    it(`reports ${name}`, () => {
+      expect(failuresOf(life(0, 60, jumps(0)), series)).to.match(/rose from 100|keeps growing/)
+    })
+  }
+
+  it('reports a jump of any resource', () => {
+    for (const resource of ['live heap MiB', 'file descriptors', 'disk MiB', 'occupied MiB', 'metadata MiB'] as const)
+      expect(failuresOf({ ...life(0, 60, jumps(300, 40)), resource })).to.include('rose from 100 in the warm-up to 400')
+  })
+
+  it('lets a new leader grow to the size of the first, and little more', () => {
+    const first = life(0, 40, () => 200)
+    expect(failuresOf(first, life(0, 60, jumps(100, 40)))).to.equal('')
+    expect(failuresOf(first, life(0, 60, jumps(149, 40)))).to.include('rose from 200')
+    expect(failuresOf({ ...first, subject: 'storage' }, life(0, 60, jumps(100, 40)))).to.include('rose from 100')
+  })
+
+  it('takes no level from a peak in the warm-up', () => {
+    expect(failuresOf(life(0, 60, (minute) => (minute < 1 || minute > 40 ? 300 : 100)))).to.include('rose from 100')
+  })
+
+  it('holds every process to its ceiling from its first sample', () => {
+    const once = (subject: string, value: number): string[] =>
+      aboveCeilings([{ resource: 'resident MiB', subject, samples: [[0, value]] }])
+    for (const [subject, ceiling] of Object.entries(memoryCeilings)) {
+      expect(once(subject, ceiling)).to.eql([])
+      expect(once(subject, ceiling + 1)).to.have.length(1)
+    }
+    expect(once('new-kind', 1).join()).to.include('has no ceiling')
   })
 
   it('reports a kind of process that never lived long enough', () => {
@@ -84,14 +124,15 @@ describe('the resources of a soak', () => {
     const leading = (minute: number): number => (minute > 45 && minute < 50 ? 71 : 77)
 
     it('accepts descriptors that follow the role', () => {
-      expect(failuresOf(descriptors(following, leading))).to.equal('')
+      const firstLeader: Series = { ...life(0, 22, () => 75), resource: 'file descriptors' }
+      expect(failuresOf(firstLeader, descriptors(following, leading))).to.equal('')
     })
 
     it('reports a leak in either role', () => {
       expect(failuresOf(descriptors(following, rising))).to.match(
-        /^file descriptors of meta as leader keeps growing.*$/,
+        /^file descriptors of meta as leader keeps growing.*$/m,
       )
-      expect(failuresOf(descriptors(rising, leading))).to.match(/^file descriptors of meta keeps growing.*$/)
+      expect(failuresOf(descriptors(rising, leading))).to.match(/^file descriptors of meta keeps growing.*$/m)
     })
   })
 

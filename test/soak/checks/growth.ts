@@ -4,7 +4,7 @@
  * The series is divided into six windows. Each is reduced to its median, which ignores the peaks around a fault and before
  * a garbage collection. The series grows if three of the five steps between the medians exceed the allowance, one of them
  * is among the last two, and the whole rise exceeds three allowances.
- * One or two steps are no growth: a process needs more when it becomes the leader or takes over a job.
+ * One or two steps are no trend. resources.ts limits their size.
  * A step counts only as far as it lasts, because a leak returns nothing. The occupied space rises and falls
  * over about 20 minutes, which is longer than a window.
  */
@@ -19,7 +19,7 @@ const windows = 6
 const risingStepsMin = 3
 export const samplesMin = 3 * windows
 
-function medianOf(values: readonly number[]): number {
+export function medianOf(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1]!
 }
 

@@ -1,33 +1,44 @@
-/** Judges the samples of a soak: most by the rule of growth.ts, and the others by their limits. Pure. */
+/**
+ * Judges the samples of a soak by three rules. Pure. docs/TESTING.md states them.
+ *
+ * - `ceiling`: no sample exceeds it, at any time.
+ * - `rise`: no series ends further above the level of the warm-up, whether by a leak or by one jump.
+ * - `step`: no series keeps growing by this much from window to window (growth.ts).
+ */
 
-import { type Growth, growthOf, samplesMin } from './growth.ts'
+import { memoryCeilings, oldHeapMiB } from './ceilings.ts'
+import { type Growth, growthOf, medianOf, samplesMin } from './growth.ts'
 
-/** How much each resource may rise from one window to the next. */
-const allowances = {
+interface Rule {
+  /** One number, or one for each subject. */
+  readonly ceiling?: number | Readonly<Record<string, number>>
+  readonly rise?: number
+  readonly step?: number
+}
+
+const rules = {
+  /** All resident memory. */
+  'resident MiB': { ceiling: memoryCeilings },
   /** The resident memory after a collection, without the unused part of the JavaScript heap. */
-  'memory MiB': 6,
+  'memory MiB': { rise: 48, step: 6 },
   /** The JavaScript heap after a collection. It shows a leak that is too slow for the resident memory. */
-  'live heap MiB': 2,
-  'file descriptors': 2,
-  /** The used space of a data disk. */
-  'disk MiB': 8,
-  /** The space of all data disks that the cluster reports as neither free nor reclaimable. */
-  'occupied MiB': 16,
-  /** Without the Raft log. LevelDB's own log grows to 64 MiB before its first compaction, which takes over an hour. */
-  'metadata MiB': 8,
-} as const
-
-/** Resources that rise in steps until they reach a known size. */
-const limits = {
-  /** The log grows until its first compaction, which can be late in a run. docs/operating/disks.md gives this size. */
-  'Raft log MiB': 160,
+  'live heap MiB': { ceiling: oldHeapMiB, rise: 12, step: 2 },
   /** V8 doubles its young generation whenever a process gets busier, up to two semi-spaces of 32 MiB (node-settings.ts). */
-  'unused heap MiB': 128,
-} as const
-export type Resource = keyof typeof allowances | keyof typeof limits
+  'unused heap MiB': { ceiling: 128 },
+  'file descriptors': { ceiling: 256, rise: 24, step: 2 },
+  /** The mean used space of a machine's data disks. The rise is a disk's reserve. */
+  'disk MiB': { rise: 64, step: 8 },
+  /** The space of all data disks that is neither free nor reclaimable. The rise is one extent of 48 MiB on each. */
+  'occupied MiB': { rise: 6 * 48, step: 16 },
+  /** Without the Raft log. It includes the replies to recent commits, and tables that wait for a compaction. */
+  'metadata MiB': { rise: 32, step: 8 },
+  /** The log grows until its first compaction, which can be late in a run. docs/operating/disks.md gives this size. */
+  'Raft log MiB': { ceiling: 160 },
+} as const satisfies Record<string, Rule>
+export type Resource = keyof typeof rules
 
-/** A meta node's write buffer of 64 MiB takes the whole hour to fill. This is its share of one window. */
-const writeBufferMiB = 8
+/** A level is the median over this share of the run, which ignores the peak around a fault. */
+const levelShare = 1 / 12
 /** Under this load, a process takes about this long to reach the size at which V8 starts to return memory. */
 const warmUpMinMs = 300_000
 export const judgedRunMinMs = 2 * warmUpMinMs
@@ -58,10 +69,6 @@ export function countDescriptors(paths: readonly string[]): number {
   return [...counts].reduce((sum, [path, count]) => sum + Math.max(0, count - (extentPath.test(path) ? 3 : 0)), 0)
 }
 
-function hasLimit(resource: Resource): resource is keyof typeof limits {
-  return resource in limits
-}
-
 function topicOf({ resource, subject }: Series): string {
   return `${resource} of ${subject}`
 }
@@ -74,29 +81,69 @@ function valuesByRole(samples: Series['samples']): [role: string | undefined, va
   })
 }
 
+function nameOf(series: Series): string {
+  return `${topicOf(series)}${series.life ? ` (${series.life})` : ''}`
+}
+
+/** It applies to a run of any length. */
+export function aboveCeilings(all: readonly Series[]): string[] {
+  return all.flatMap((series) => {
+    const { ceiling = Infinity }: Rule = rules[series.resource]
+    const limit = typeof ceiling === 'number' ? ceiling : ceiling[series.subject]
+    if (limit === undefined) return `${topicOf(series)} has no ceiling`
+    const peak = Math.max(...series.samples.map(([, value]) => value))
+    return peak > limit ? `${nameOf(series)} reached ${peak}, and its ceiling is ${limit}` : []
+  })
+}
+
+/** The level at each sample that has a whole window of the series before it. */
+function levelsOf({ samples }: Series, windowMs: number): { atMs: number; level: number }[] {
+  return samples
+    .filter(([atMs]) => atMs >= samples[0]![0] + windowMs)
+    .map(([atMs]) => {
+      const within = samples.filter(([otherMs]) => otherMs > atMs - windowMs && otherMs <= atMs)
+      return { atMs, level: medianOf(within.map(([, value]) => value)) }
+    })
+}
+
 /**
- * Judges each series that covers half of the run. Each resource of each subject needs one. The first quarter of a series
- * is warm-up, or more of a short one.
+ * A process needs more when it becomes the leader or takes over a job. So each is compared with the highest level that any
+ * process of its kind had in the warm-up, when one of them had that role.
+ */
+function lastingRises(all: readonly Series[], runMs: number): string[] {
+  const warmMs = Math.min(...all.map(({ samples }) => samples[0]![0])) + Math.max(runMs / 4, warmUpMinMs)
+  const leveled = all.map((series) => ({ series, levels: levelsOf(series, runMs * levelShare) }))
+  return leveled.flatMap(({ series, levels }) => {
+    const { rise }: Rule = rules[series.resource]
+    const last = levels.at(-1)
+    if (rise === undefined || last === undefined) return []
+    const peers = leveled.filter((other) => topicOf(other.series) === topicOf(series))
+    const early = peers.flatMap((peer) => peer.levels.filter(({ atMs }) => atMs <= warmMs))
+    const warm = Math.max(0, ...early.map(({ level }) => level))
+    return last.level > warm + rise ? `${nameOf(series)} rose from ${warm} in the warm-up to ${last.level}` : []
+  })
+}
+
+/**
+ * Applies `rise` to every series, and `step` to each that covers half of the run. Each subject needs such a series. Its first
+ * quarter is warm-up, or more of a short one.
  */
 export function judgeResources(all: readonly Series[], runMs: number): { judged: Judged[]; failures: string[] } {
   const judged: Judged[] = []
-  const failures: string[] = []
+  const failures = lastingRises(all, runMs)
   const unjudged = new Set(all.map(topicOf))
   for (const series of all) {
-    const { resource, life, samples } = series
+    const { resource, samples } = series
+    const { step }: Rule = rules[resource]
     const startMs = samples[0]![0]
     const spanMs = samples.at(-1)![0] - startMs
     const warmMs = startMs + Math.max(spanMs / 4, warmUpMinMs)
     if (spanMs < runMs / 2) continue
     for (const [role, values] of valuesByRole(samples.filter(([atMs]) => atMs >= warmMs))) {
       unjudged.delete(topicOf(series))
-      const name = `${topicOf(series)}${life ? ` (${life})` : ''}${role ? ` as ${role}` : ''}`
-      if (hasLimit(resource)) {
-        if (Math.max(...values) > limits[resource]) failures.push(`${name} reached ${Math.max(...values)}`)
-        continue
-      }
-      const isMetaMemory = resource === 'memory MiB' && series.subject === 'meta'
-      const growth = growthOf(values, allowances[resource] + (isMetaMemory ? writeBufferMiB : 0))
+      if (step === undefined) continue
+      const name = `${nameOf(series)}${role ? ` as ${role}` : ''}`
+      const growth = growthOf(values, step)
       judged.push({ name, resource, ...growth })
       if (growth.grows) failures.push(`${name} keeps growing: ${growth.medians.join(', ')}`)
     }

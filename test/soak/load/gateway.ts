@@ -2,7 +2,6 @@
 
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { Readable } from 'node:stream'
 import {
   CompleteMultipartUploadCommand,
   CreateMultipartUploadCommand,
@@ -15,8 +14,8 @@ import {
   type S3Client,
   UploadPartCommand,
 } from '@aws-sdk/client-s3'
-import { Client, type Dialer, type Request } from '../../support/endpoint/client.ts'
-import { s3Client } from '../../support/s3/requests.ts'
+import { Client, type Dialer } from '../../support/endpoint/client.ts'
+import { sdkClient } from '../../support/endpoint/sdk-client.ts'
 import { deleteMarker } from '../checks/object-model.ts'
 import type { Server } from '../sites.ts'
 
@@ -55,19 +54,13 @@ export class Gateway {
   readonly s3: S3Client
   readonly #client: Client
 
-  constructor(dialer: Dialer, server: Server) {
+  /** It has the key and the CA of `server`, also at another address. */
+  constructor(dialer: Dialer, server: Server, address: string = server.address) {
     const { s3, security } = server.file
-    const endpoint = `https://${server.address}:7480`
-    this.name = server.machine.name
+    const endpoint = `https://${address}:7480`
+    this.name = address
     this.#client = new Client(dialer, endpoint, readFileSync(security!.ca, 'utf8'))
-    // The SDK's own handler would connect from the host's network.
-    const handle = async (request: Request & { query: Record<string, string> }): Promise<{ response: object }> => {
-      const query = Object.entries(request.query).map((pair) => pair.map(encodeURIComponent).join('='))
-      const path = query.length === 0 ? request.path : `${request.path}?${query.join('&')}`
-      const { status, headers, bytes } = await this.#client.send({ ...request, path }, timeoutMs)
-      return { response: { statusCode: status, headers, body: Readable.from([bytes]) } }
-    }
-    this.s3 = s3Client(endpoint, s3!, { requestHandler: { handle }, expectContinueHeader: false })
+    this.s3 = sdkClient(this.#client, endpoint, s3!, timeoutMs)
   }
 
   /** A machine that lost power has not closed them, and the next request on each would fail. */
@@ -76,7 +69,7 @@ export class Gateway {
   }
 
   /** Starts a multipart upload and sends its parts. The returned function completes it. */
-  async upload(Bucket: Bucket, Key: string, bytes: Uint8Array): Promise<() => Promise<unknown>> {
+  async upload(Bucket: string, Key: string, bytes: Uint8Array): Promise<() => Promise<unknown>> {
     const { UploadId } = await this.s3.send(new CreateMultipartUploadCommand({ Bucket, Key }))
     const send = async (Body: Uint8Array, at: number): Promise<object> => {
       const { ETag } = await this.s3.send(new UploadPartCommand({ Bucket, Key, UploadId, PartNumber: at + 1, Body }))
@@ -86,13 +79,13 @@ export class Gateway {
     return () => this.s3.send(new CompleteMultipartUploadCommand({ Bucket, Key, UploadId, MultipartUpload }))
   }
 
-  async put(Bucket: Bucket, Key: string, Body: Uint8Array, more: Partial<PutObjectCommandInput> = {}): Promise<void> {
+  async put(Bucket: string, Key: string, Body: Uint8Array, more: Partial<PutObjectCommandInput> = {}): Promise<void> {
     if (Body.length > partBytes) await (await this.upload(Bucket, Key, Body))()
     else await this.s3.send(new PutObjectCommand({ Bucket, Key, Body, ...more }))
   }
 
   /** Undefined if the key does not exist. */
-  async get(Bucket: Bucket, Key: string, VersionId?: string): Promise<Uint8Array | undefined> {
+  async get(Bucket: string, Key: string, VersionId?: string): Promise<Uint8Array | undefined> {
     try {
       const { Body } = await this.s3.send(new GetObjectCommand({ Bucket, Key, VersionId }))
       return await Body!.transformToByteArray()

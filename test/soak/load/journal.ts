@@ -10,8 +10,8 @@ export class Journal {
   /** Wrong results. */
   readonly findings: string[] = []
   readonly failed: FailedRequest[] = []
-  /** The times of the small S3 puts and of the volume's flushes that succeeded. */
-  readonly successes: Readonly<Record<'s3' | 'volume', number[]>> = { s3: [], volume: [] }
+  /** The times of the small S3 puts, of those through the floating address, and of the volume's flushes that succeeded. */
+  readonly successes: Readonly<Record<'s3' | 'address' | 'volume', number[]>> = { s3: [], address: [], volume: [] }
   /** The successful operations, by kind. */
   readonly counts: Record<string, number> = {}
   writtenBytes = 0

@@ -5,6 +5,7 @@ import type { Prng } from '../../../src/base/prng.ts'
 import { contentOf } from '../../../src/drills/content.ts'
 import { s3Failure } from '../../support/s3/requests.ts'
 import { deleteMarker } from '../checks/object-model.ts'
+import { floatingAddress } from '../sites.ts'
 import { CheckedBucket, expiringPrefix, keptPrefix, lockedKey } from './buckets.ts'
 import { type Gateway, partBytes } from './gateway.ts'
 import type { Journal } from './journal.ts'
@@ -19,6 +20,8 @@ const probePeriodMs = 1000
 /** Of each client. */
 const bytesPerMs = 2000
 const coldBytes = 300 * KiB
+/** The stripe of this object goes through every fault. */
+export const coldCodedBytes: number = 2048 * KiB
 /** Bytes that are this far into a cold object identify it on a disk. */
 const sampleOffset = 70 * KiB
 
@@ -49,6 +52,7 @@ export class S3Load {
       await this.plain.put(gateway, `${keptPrefix}cold/${number}`, bytes)
       this.coldSamples.push(bytes.slice(sampleOffset, sampleOffset + 32))
     }
+    await this.plain.put(gateway, `${keptPrefix}cold/coded`, contentOf(random.next(), coldCodedBytes))
     const ObjectLockRetainUntilDate = new Date(Date.now() + 365 * 86_400_000)
     const lock = { ObjectLockMode: 'COMPLIANCE', ObjectLockRetainUntilDate } as const
     await this.versioned.put(gateway, lockedKey, contentOf(random.next(), coldBytes), lock)
@@ -95,6 +99,7 @@ export class S3Load {
     await this.plain.put(gateway, `${prefix}${Date.now()}`, contentOf(random.next(), 1 + random.below(8 * KiB)))
     this.#probedMs.set(gateway, Date.now())
     this.#journal.successes.s3.push(Date.now())
+    if (gateway.name === floatingAddress) this.#journal.successes.address.push(Date.now())
     if (random.chance(0.1)) await this.plain.list(gateway, prefix)
     return probePeriodMs
   }

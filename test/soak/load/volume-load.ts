@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Prng } from '../../../src/base/prng.ts'
 import { contentOf } from '../../../src/drills/content.ts'
 import { VolumeModel } from '../checks/volume-model.ts'
-import { eventually, type Sites } from '../sites.ts'
+import { eventually, type Server, type Sites } from '../sites.ts'
 import type { Journal } from './journal.ts'
 import { usedBytes, Volume, volumeName } from './volume.ts'
 
@@ -52,17 +52,29 @@ export class VolumeLoad {
     this.#hasCrashed = true
   }
 
-  /** Reads the whole volume and its snapshot through a new gateway, which has nothing cached. */
-  async verify(): Promise<void> {
-    const { nbd, signal, nbdSocket } = this.#sites
+  /** Flushes, and stops the gateway. */
+  async close(): Promise<void> {
     await this.#flush(await this.#connected())
+    await this.#stopGateway()
+  }
+
+  /** After `close`, reads the whole volume and its snapshot through a new gateway, which has nothing cached. */
+  async verify(servers: readonly Server[]): Promise<void> {
+    await this.#sites.startNbd([], servers)
+    try {
+      this.#journal.find(volumeName, this.#model.check(0, await Volume.readAll(this.#sites.nbdSocket, volumeName)))
+      await this.#checkSnapshot()
+    } finally {
+      await this.#stopGateway()
+    }
+  }
+
+  async #stopGateway(): Promise<void> {
+    const { nbd, signal } = this.#sites
     for (const { pid } of nbd.processes) process.kill(pid, 'SIGTERM')
     await eventually('the NBD gateway has stopped', signal, () => {
       if (nbd.processes.length > 0) throw new Error('it still runs')
     })
-    await this.#sites.startNbd()
-    this.#journal.find(volumeName, this.#model.check(0, await Volume.readAll(nbdSocket, volumeName)))
-    await this.#checkSnapshot()
   }
 
   async #connected(): Promise<Volume> {

@@ -12,6 +12,9 @@ const findingMs = 12_000
 /** A standby that gets no advertisement has taken the address by then. */
 const settleMs = 1500
 const problemCharactersMax = 300
+/** Longer than the start of a server. */
+const preparingMs = 30_000
+const noReport = { holds: false, canHold: false, problem: '', isElsewhere: false, unheard: [] }
 
 interface Entry {
   readonly report: AddressReport
@@ -39,8 +42,10 @@ export class AddressHolders {
     this.#clock = clock
   }
 
-  heard(machine: string, report: AddressReport | null | undefined): void {
-    if (!report) return void this.#entries.delete(machine)
+  /** `address` is the one that the machine should report on. It is empty unless the machine is a candidate. */
+  heard(machine: string, address: string, sent: AddressReport | null | undefined): void {
+    if (address === '') return void this.#entries.delete(machine)
+    const report = sent?.address === address ? sent : { ...noReport, address }
     const atMs = this.#clock.monotonicMs()
     const before = this.#current(report.address)
     if (before.length === 0 || before.filter(([, one]) => one.report.holds).length === 1) this.#heldMs = atMs
@@ -89,8 +94,10 @@ export class AddressHolders {
 function problemsOf(entries: readonly (readonly [string, Entry])[]): string[] {
   const near = entries.filter(([, { report }]) => !report.isElsewhere)
   // A machine at another site is no problem while two others share the network.
-  return machineLines(near.length >= 2 ? near : entries, ({ report, changedMs }) => {
+  return machineLines(near.length >= 2 ? near : entries, ({ report, changedMs, atMs: reportedMs }) => {
     if (report.problem !== '') return [report.problem.slice(0, problemCharactersMax)]
+    if (!report.canHold && reportedMs - changedMs > preparingMs)
+      return ['it is not ready to hold the address: see "holdfast gateway ls" and the log of its server']
     // A machine that is down has a finding of its own.
     const unheard = near.flatMap(([name, { atMs }]) => (report.unheard.includes(name) && atMs > changedMs ? name : []))
     const advice = 'allow UDP between the servers on their first port (7400 by default)'

@@ -6,6 +6,10 @@ import { candidatesMax } from '../../model/address/plan.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { MetaPoints } from '../state/queries.ts'
 
+export function candidatesOf(points: Pick<MetaPoints, 'machines'>): MachineRecord[] {
+  return serversAmong(points.machines()).slice(0, candidatesMax)
+}
+
 /** Undefined unless `machine` is a candidate. `makeKey` must give all machines the same secret. */
 export function addressPlanOf(
   points: Pick<MetaPoints, 'machines' | 'node'>,
@@ -14,7 +18,7 @@ export function addressPlanOf(
   makeKey: () => Uint8Array,
 ): holdfast.v1.AddressPlan.$Properties | undefined {
   if (address === '') return undefined
-  const servers = serversAmong(points.machines()).slice(0, candidatesMax)
+  const servers = candidatesOf(points)
   if (!servers.some(({ name }) => name === machine.name)) return undefined
   const nodes = machine.storageIds.flatMap((id) => points.node(id) ?? [])
   return {

@@ -2,11 +2,13 @@
 
 import { serversAmong } from '../../core/meta/endpoint/execute.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
+import type { AddressReport } from '../../model/address/plan.ts'
 import type { EndpointReport } from '../../model/endpoint/setting.ts'
 import { AddressHolders } from '../address/holders.ts'
+import { candidatesOf } from '../address/plan.ts'
 import type { EnrollmentDeps } from '../enrollment/deps.ts'
 import { proposeTo } from '../rpc/propose.ts'
-import { needsConfirmation } from './stored.ts'
+import { activeEndpoint, needsConfirmation } from './stored.ts'
 
 const warningsMax = 4
 const charactersMax = 1000
@@ -19,6 +21,13 @@ export class EndpointReports {
   constructor(deps: EnrollmentDeps) {
     this.#deps = deps
     this.holders = new AddressHolders(deps.env.clock)
+  }
+
+  /** Call it once for each check-in. */
+  heardOfAddress(name: string, report: AddressReport | null | undefined): void {
+    const address = activeEndpoint(this.#deps)?.address ?? ''
+    const isCandidate = address !== '' && candidatesOf(this.#deps.machine.points).some((one) => one.name === name)
+    this.holders.heard(name, isCandidate ? address : '', report)
   }
 
   /** Call it when the machine's record matches its request. */

@@ -157,7 +157,7 @@ export class EnrollmentService {
         { kind: 'server', id: name, machine: name },
         checkIn.request.tasks,
       )
-      if (machine.role === 'server') this.endpointReports.holders.heard(name, checkIn.request.addressReport)
+      if (machine.role === 'server') this.endpointReports.heardOfAddress(name, checkIn.request.addressReport)
       return await this.#answerWithRequests(checkIn, machine)
     } catch (cause) {
       const error = asStoreError(cause, 'answer a machine')

@@ -55,7 +55,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   SPACE_LOW: after(5 * minute),
   META_FILLING_UP: after(5 * minute),
   REPAIR_STUCK: after(5 * minute),
-  ADDRESS_AT_RISK: after(5 * minute),
+  ADDRESS_AT_RISK: effect(5 * minute),
   NODE_ADDRESS: after(5 * minute),
   NODE_SUSPECT: after(5 * minute),
   DISK_FAILING: after(minute),

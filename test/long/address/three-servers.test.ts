@@ -1,7 +1,7 @@
 /** The floating address on three default servers, with the real keepalived. bench/address.ts measures the outages. */
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { addressFaults, runFault } from '../../support/address/faults.ts'
@@ -10,6 +10,11 @@ import { addressNeeds, startUnit } from '../../support/address/unit.ts'
 import type { Machine } from '../../support/endpoint/network.ts'
 import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
+
+/** 3 s on a quiet host. Timeouts and the start of a leader take longer on an overloaded one. */
+function outageMaxMs(): number {
+  return 3000 * Math.min(3, Math.max(1, loadavg()[0]! / availableParallelism()))
+}
 
 async function withFirewall(machine: Machine, rule: string, test: () => Promise<unknown>): Promise<void> {
   await machine.run(`nft 'table inet own { chain input { type filter hook input priority 0; ${rule}; }; }'`)
@@ -59,6 +64,7 @@ requires(...addressNeeds()).describe('the floating address of three servers', ()
       const { failures, lost, outageMs } = await runFault(site, name)
       process.stdout.write(`      ${name}: ${Math.round(outageMs)} ms, ${failures.length} failed requests\n`)
       expect(lost).to.eql([])
+      expect(outageMs).to.be.below(outageMaxMs())
       if (addressFaults[name]!.isPlanned) expect(failures).to.eql([])
     })
   }

@@ -117,6 +117,20 @@ describe('the floating address', () => {
     expect(await after(() => (site.servers[1]!.interfaces = []))).to.match(/^ADDRESS_AT_RISK.*m2, m3: .*no interface/)
   })
 
+  it('has a finding for servers that check in but do not take part', async () => {
+    const [site, holder] = await settled()
+    const drop = ({ floating }: SimServer): Promise<void> => {
+      floating.close()
+      return floating.handOver()
+    }
+    await Promise.all(site.servers.filter((one) => one !== holder).map(drop))
+    await site.pass(60_000)
+    expect(site.findings).to.match(/^ADDRESS_AT_RISK.*not ready to hold/)
+    await drop(holder)
+    await site.pass(20_000)
+    expect(site.findings).to.match(/^ADDRESS_NO_HOLDER/)
+  })
+
   for (let seed = 1; seed <= 6; seed++) {
     it(`ends on one of the best machines after random faults, and then stays, seed ${seed}`, async () => {
       const [site] = await settled({ seed, count: 2 + (seed % 3), clusterNetwork: seed % 2 ? '10.0.0' : '10.9.0' })

@@ -65,7 +65,7 @@ export class SimServer {
   }
 
   checkIn(): void {
-    if (!this.isCutOff) this.#site.leader.heard(this.name, this.floating.report)
+    if (!this.isCutOff) this.#site.leader.heard(this.name, address, this.floating.report)
   }
 
   accept(connection: string, forMs: number): void {

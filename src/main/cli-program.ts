@@ -41,7 +41,7 @@ function processSurroundings(): Surroundings {
     openReport: async (file, options) => (await import('./report/write.ts')).openReport(file, options),
     s3Env: async () => (await import('./replicator/s3-env.ts')).s3Env(),
     listArchive: async (...given) => (await import('./archiver/list.ts')).listArchive(...given),
-    clientVariables: async (options) => (await import('./commands/env-command.ts')).variablesOf(options),
+    clientVariables: async (options) => (await import('./commands/env-command.ts')).variablesOf(options, true),
     useRelease: async (...given) => (await import('./server/releases/choose.ts')).useRelease(...given),
     stdout: process.stdout,
     stderr: process.stderr,

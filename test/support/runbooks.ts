@@ -116,6 +116,7 @@ export const runbooks: readonly Runbook[] = [
   ['node remove * --disk *', { by: 'test/meta/control/nodes/modes.test.ts' }],
   ['node remove * --disk * --yes', { by: 'test/cli/settings/cluster.test.ts' }],
   ['security **', { by: 'test/long/security/securing.test.ts' }],
+  ['token create', { by: 'test/long/install/install-server.test.ts' }],
   ['token create **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
   ['archive **', { by: 'test/long/archive/commands.test.ts' }],
   ['alert **', { by: 'test/real/server-alerts.test.ts' }],

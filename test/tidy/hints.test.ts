@@ -23,6 +23,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
     '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',
   'docs/operating/kubernetes.md': '--set --wait',
+  'docs/operating/package.md': '--compression --maintainer',
   'docs/operating/s3.md': '--endpoint-url',
 }
 

@@ -14,8 +14,9 @@ import { quote } from '../../model/names.ts'
 import { type CommonOptions, environmentOf, type Surroundings } from '../context.ts'
 import { readFlagFile } from '../flag-file.ts'
 
-/** bash and zsh name the file that they read. Any other shell must read it from its directory. */
-const caLine = `export AWS_CA_BUNDLE="$(CDPATH= cd -- "$(dirname -- "\${BASH_SOURCE:-$0}")" && pwd)/ca.pem"`
+/** bash and zsh name the file that they read. Other shells name only the outer script. */
+const caLine = `export AWS_CA_BUNDLE="$(CDPATH= cd -- "$(dirname -- "\${BASH_SOURCE:-$0}")" && pwd)/ca.pem"
+[ -f "$AWS_CA_BUNDLE" ] || echo "$AWS_CA_BUNDLE is missing: read env with bash, or set AWS_CA_BUNDLE" >&2`
 
 export interface ClientFolder {
   readonly endpoint: string

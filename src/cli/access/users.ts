@@ -187,8 +187,12 @@ async function addWithRights(
   }
   if (added === undefined) return run.result({ name }, `added user ${name} without a key${rights}`)
   if (folder === undefined) return showNewKey(run, added, key, rights)
+  if (folder.endpoint.includes('//127.0.0.1:')) {
+    const advice = 'run "holdfast address set --name NAME", and put that name into the file env'
+    warn(run.surroundings, `only this machine reaches ${folder.endpoint}. For other clients, ${advice}`)
+  }
   const { save: directory = '' } = flags
-  const use = `Copy that directory to the client, and run there:\n  . ${shellWord(`${basename(directory)}/env`)}`
+  const use = `Copy that directory to the client, and run there in bash or zsh:\n  . ${shellWord(`${basename(directory)}/env`)}`
   run.result(
     { name, accessKeyId: added.accessKeyId, directory, endpoint: folder.endpoint },
     `added user ${name}${rights}\nIts key for ${folder.endpoint} is in ${showName(directory)}.\n${use}`,

@@ -18,7 +18,7 @@ interface EnvFlags {
 /** The gateway accepts every region, but most clients refuse to sign without one. */
 const region = 'us-east-1'
 
-async function clientVariables(dir: string, isLocal = false): Promise<Record<string, string>> {
+async function clientVariables(dir: string, isLocal = false, isRemote = false): Promise<Record<string, string>> {
   const { s3, security, public: published } = readClusterFile(dir) ?? {}
   if (!s3?.accessKeyId) {
     throw new StoreError(
@@ -28,7 +28,7 @@ async function clientVariables(dir: string, isLocal = false): Promise<Record<str
   }
   const { openSavedState } = await import('../server/state-files.ts')
   const { servesInstalled } = await import('../certs/install.ts')
-  const endpoint = (!isLocal && published?.url) || s3.endpoint
+  const endpoint = (!isLocal && (isRemote ? published?.linkUrl : published?.url)) || s3.endpoint
   // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
   const hasOwnCertificate =
     (await openSavedState(dir)).current.options['tls-cert'] !== undefined || (await servesInstalled(dir, endpoint))
@@ -46,8 +46,9 @@ async function clientVariables(dir: string, isLocal = false): Promise<Record<str
   }
 }
 
-export function variablesOf(flags: EnvFlags): Promise<Record<string, string>> {
-  return clientVariables(clientDirectory(flags, process.env) ?? clusterDirDefault, flags.local)
+/** `isRemote`: for a client on another machine, which a loopback address would not serve. */
+export function variablesOf(flags: EnvFlags, isRemote = false): Promise<Record<string, string>> {
+  return clientVariables(clientDirectory(flags, process.env) ?? clusterDirDefault, flags.local, isRemote)
 }
 
 function shellLines(variables: Readonly<Record<string, string>>): string {

@@ -110,7 +110,7 @@ function addStorage(program: Command, surroundings: Surroundings): void {
     .addHelpText(
       'after',
       examples('holdfast storage inspect /var/lib/holdfast/disk1') +
-        '\n\nExit codes: 0 sound, 6 damaged, 3 no disk found,\n1 cannot be inspected.',
+        '\n\nExit codes: 0 sound, 6 damaged, 3 no disk found, 1 cannot be inspected.',
     )
     .action(async (dir: string, flags: InspectFlags) => {
       const { runInspect } = await import('../commands/storage-tools.ts')
@@ -126,7 +126,7 @@ function addStorage(program: Command, surroundings: Surroundings): void {
     .addHelpText(
       'after',
       examples('holdfast storage rebuild-index /var/lib/holdfast/disk1') +
-        '\n\nExit codes: 0 rebuilt, 6 rebuilt with losses, 4 needs --yes, 3 no disk found, 1 cannot be rebuilt.',
+        '\n\nExit codes: 0 rebuilt, 6 rebuilt with losses, 4 needs --yes, 3 no disk found,\n1 cannot be rebuilt.',
     )
     .action(async (dir: string, flags: RebuildFlags) => {
       const { runRebuildIndex } = await import('../commands/storage-tools.ts')

@@ -25,6 +25,7 @@ import { makeDirectory } from '../process/directories.ts'
 import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
 import type { RunNodes } from './archive-restore/command.ts'
+import { checkNotRootInUnit } from './checks/directories.ts'
 import { lockDirectory } from './checks/directory-lock.ts'
 import { chooseSocketDirectory } from './checks/socket-directory.ts'
 import { type CheckedStart, checkStart, takeEnvironment } from './checks/start.ts'
@@ -179,6 +180,7 @@ async function run(start: Start): Promise<void> {
   checkRestoreFlags(values)
   if (switchOf(values, 'restore')) return restore(start, environment, stopping.signal)
   const dir = await followLinks(directoryOf(values))
+  checkNotRootInUnit(dir)
   await lockDirectory(dir)
   chooseSocketDirectory(dir)
   const alerter = alerterOf(start)

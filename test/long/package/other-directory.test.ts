@@ -41,4 +41,20 @@ requires(...debianNeeds).describe('a first start under systemd', () => {
     expect(await machine.run('holdfast cat kept/a', 30_000)).to.equal('hello\n')
     expect(await machine.run('ls /srv/fast*/holdfast/disk')).to.include('extent-')
   })
+
+  it('saves an endpoint that other machines reach', async () => {
+    const env = await machine.run('holdfast user add app --bucket kept --save app; cat app/env')
+    expect(env).to.match(/AWS_ENDPOINT_URL='?https:\/\/10\.0\.0\.1:7480/)
+    expect((await machine.attempt('. app/env')).output).to.include('read env with bash')
+  })
+
+  it('refuses root in the foreground, and stays enabled while its directory is not mounted', async () => {
+    const said = async (script: string): Promise<string> => (await machine.attempt(script)).output
+    await machine.run('systemctl stop holdfast-server')
+    expect(await said('timeout 30 holdfast server --data /var/lib/holdfast')).to.include('add --systemd')
+    expect(await said('mv /srv/fast* /srv/away; holdfast server --systemd')).to.include('which is missing: mount it')
+    expect(await said(`mkdir -p '/srv/fast ssd/holdfast'; holdfast server --systemd`)).to.include('is mounted')
+    expect(await said(`mkdir .holdfast; ${init} --metrics-token-file /srv/none`)).to.include('move that away')
+    await machine.run('systemctl is-enabled holdfast-server')
+  })
 })

@@ -29,6 +29,8 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
   'src/server/restore/restore-node.ts': ['--from-disk'],
   // These answer `holdfast disk`, which has the flags.
   'src/server/disks/check-path.ts': ['--shared-filesystem', '--with'],
+  // It answers `holdfast upgrade --use`.
+  'src/main/server/releases/choose.ts': ['--dir'],
   // It does not manage these members.
   'src/meta/control/members/member-control.ts': ['meta add'],
   'src/meta/peers/admission.ts': ['cert issue'],

@@ -4,10 +4,11 @@
  * Invariant: nothing here writes, so a refused start changes nothing.
  */
 
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { quote } from '../../../model/names.ts'
 import { firstWriteProblem, refusal } from '../../../server/start/inspect-disks.ts'
+import { serviceUser } from '../../discovery/candidates.ts'
 import { diskPaths } from '../../node/disks/disk-paths.ts'
 import type { ServerSettings } from '../settings.ts'
 import { stateFileNames } from '../../../server/start/saved-state.ts'
@@ -18,6 +19,15 @@ const namedMax = 3
 export async function checkUsable(what: string, path: string): Promise<void> {
   const problem = await firstWriteProblem(diskPaths, path)
   if (problem !== undefined) throw refusal(`${what} ${path} ${problem}`)
+}
+
+/** Throws USAGE if root would leave files that the unit cannot open. A server that root has always run goes on. */
+export function checkNotRootInUnit(dir: string): void {
+  const uid = process.geteuid?.() === 0 ? serviceUser('/etc') : undefined
+  const state = join(dir, 'server.json')
+  if (!uid || !existsSync(state) || statSync(state).uid !== uid) return
+  const advice = 'add --systemd, or run it in the foreground with "sudo -u holdfast"'
+  throw refusal(`${dir} belongs to the user holdfast, who could not open the files that root writes: ${advice}`)
 }
 
 /** Throws USAGE for a volume of MinIO. The other checks would advise changing its owner. */

@@ -4,6 +4,7 @@
  * Invariants: root writes no file of the server. A ready server restarts only if the command changes its options.
  */
 
+import { existsSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { toHex } from '../../../base/bytes.ts'
 import type { Surroundings } from '../../../cli/context.ts'
@@ -20,6 +21,7 @@ import type { SavedState } from '../../../server/start/saved-state.ts'
 import { noDiskReason } from '../../../storage/disks.ts'
 import { installedDirectory, isServerProcess } from '../../discovery/candidates.ts'
 import { readToken } from '../../enrollment/token-file.ts'
+import { clusterDirDefault } from '../../local/cluster-file.ts'
 import { httpOf, isReady } from '../../local/node-http.ts'
 import { followLinks } from '../../node/disks/disk-paths.ts'
 import type { Start } from '../../service/command.ts'
@@ -28,7 +30,7 @@ import { checkSameCluster } from '../checks/start.ts'
 import { checkRestoreFlags, directoryOf, type ServerSettings, serverSettings } from '../settings.ts'
 import { openSavedState } from '../state-files.ts'
 import { nextSteps } from './next-steps.ts'
-import { giveTo, planOwnership } from './ownership.ts'
+import { entriesOf, giveTo, planOwnership } from './ownership.ts'
 import { checkSandbox, link, needsLink } from './paths.ts'
 import type { SetupRequest } from './setup-socket.ts'
 import { type Ready, startUnit } from './start-unit.ts'
@@ -99,6 +101,11 @@ async function prepare({ start, settings, state, installed }: Setup): Promise<nu
   if (isServerProcess(last?.pid ?? 0) && (await unitPid()) === 0)
     throw new StoreError('LOCKED', `"holdfast server" runs in ${dir} as process ${last?.pid}: stop it first`)
   const isLinked = await needsLink(installed, dir)
+  if (settings.start === undefined && entriesOf(dir).length === 0)
+    throw new StoreError('USAGE', `${dir} is empty: check that it is mounted, or give --init, --join or another --data`)
+  const nearby = await followLinks(clusterDirDefault)
+  if (existsSync(nearby) && nearby !== (await followLinks(dir)))
+    start.warn(`commands in this directory use the cluster in ${nearby}, and not this server: move that away`)
   const owner = await serviceOwner()
   const claims = await planOwnership({ ...settings, namesDisks: 'disk' in start.values.places }, state, owner.uid)
   checkSandbox(
@@ -136,9 +143,10 @@ function joinsElsewhere({ dir, join }: ServerSettings): boolean {
   return join !== undefined && lastClusterFile(dir)?.meta.some(({ address }) => address === join) === false
 }
 
-/** Without a cluster, the unit would fail every two seconds, also after a reboot. */
-async function afterFailure(dir: string, say: (line: string) => void): Promise<void> {
-  if (hasJoined(await openSavedState(dir))) say(`${serverUnit} stays enabled, and restarts with its saved options`)
+/** A new unit without a cluster would fail every two seconds. An older one may only wait for a mount. */
+async function afterFailure(dir: string, wasEnabled: boolean, say: (line: string) => void): Promise<void> {
+  if (wasEnabled || hasJoined(await openSavedState(dir)))
+    say(`${serverUnit} stays enabled, and restarts with its saved options`)
   else await runProgram('systemctl', 'disable', '--now', serverUnit)
 }
 
@@ -160,6 +168,7 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   const settings = serverSettings(values, state.current.options, Boolean(start.environment[tokenVariable]))
   const setup = { start, settings, state, installed }
   const request = await requestOf(setup, surroundings)
+  const wasEnabled = existsSync(`/etc/systemd/system/multi-user.target.wants/${serverUnit}.service`)
   const uid = await prepare(setup).catch((error: unknown) => {
     throw isStoreError(error) ? error : ioError('prepare', 'this machine', error)
   })
@@ -168,7 +177,8 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   const { json, text } =
     (await keepRunning(setup, request)) ??
     (await startUnit(request, uid, { say, stopped: start.stopped }).catch(async (error: unknown) => {
-      if (!isStoreError(error) || error.code !== 'LOCKED') await afterFailure(dir, say).catch(() => undefined)
+      if (!isStoreError(error) || error.code !== 'LOCKED')
+        await afterFailure(dir, wasEnabled, say).catch(() => undefined)
       throw error
     }))
   const cluster = lastClusterFile(dir)

@@ -19,7 +19,9 @@ export function checkSandbox(all: readonly string[], claimed: readonly string[])
   for (const path of [...all, ...claimed]) {
     const [tree] = temporary.exec(path) ?? (claimed.includes(path) ? protectedTree.exec(path) : null) ?? []
     if (tree !== undefined)
-      throw refusal(`the unit cannot keep data in ${tree}, so it cannot use ${path}: choose a place such as /srv`)
+      throw refusal(
+        `the unit cannot keep data in ${tree}, so it cannot use ${path}: name a place such as /srv, and move any data there with mv`,
+      )
   }
 }
 
@@ -32,6 +34,8 @@ export async function needsLink(installed: string, dir: string): Promise<boolean
   const target = isLink(installed) ? resolve(dirname(installed), readlinkSync(installed)) : installed
   await checkUsable('the data directory', target)
   const [now, wanted] = [await followLinks(target), await followLinks(dir)]
+  if (dir === installed && target !== installed && !existsSync(target))
+    throw refusal(`${installed} leads to ${target}, which is missing: mount it`)
   if (dir === installed || now === wanted) return false
   if (entriesOf(installed).length === 0 && !wanted.startsWith(`${installed}/`)) return true
   throw refusal(`the unit has its data directory in ${now}, and runs only one server: leave out --data`)

@@ -78,9 +78,9 @@ async function showOrRaise(run: Run, raises: boolean): Promise<void> {
   )
 }
 
-function showRoll({ machines, client, failure, elapsedMs }: RollReport): string {
+function showRoll({ machines, client, failure, elapsedMs }: RollReport, wanted: string | undefined): string {
   if (machines.length === 0)
-    return 'every machine already runs that release: install a newer one first, or add --restart to restart them anyway'
+    return `every machine already runs ${wanted === undefined ? 'the newest installed release' : `release ${wanted}`}: "holdfast upgrade" lists the releases, --to chooses an older one, and --restart restarts them anyway`
   const rows = machines.map(({ machine, from, to, result }) => [machine, from, to, result.replace('-', ' ')])
   const moved = machines.find(({ result, from, to }) => result === 'done' && from !== to)
   const back = moved === undefined ? '' : `, or go back with "holdfast upgrade --roll --to ${moved.from}"`
@@ -102,7 +102,7 @@ async function roll(run: Run, { to, restart, yes }: UpgradeFlags, waitMs: number
     onProgress('stopping: a machine that is restarting finishes by itself, and the same command continues the roll'),
   )
   const report = await run.store.admin.releases.roll({ ...run.limits, to, restart, force: yes, waitMs, onProgress })
-  run.result(report, showRoll(report))
+  run.result(report, showRoll(report, to))
   if (report.failure !== null) throw new StoreError('CONDITION_FAILED', report.failure)
 }
 

@@ -43,13 +43,17 @@ export function unsettledReason(machines: readonly MachineRelease[]): string {
   return ''
 }
 
+type AddressRoles = Readonly<Record<'holders' | 'standbys', readonly string[]>>
+
 /** The health codes report a missing standby only after a delay, in which a roll could stop the holder. */
-export function addressReason(
-  address: Readonly<Record<'holders' | 'standbys', readonly string[]>> | null | undefined,
-  servers: number,
-): string {
-  const isStuck = servers > 1 && address?.holders.length === 1 && address.standbys.length === 0
+export function addressReason(address: AddressRoles | null | undefined, machine: string, servers: number): string {
+  const isStuck = servers > 1 && address?.holders.includes(machine) === true && address.standbys.length === 0
   return isStuck ? 'no other machine can take the floating address' : ''
+}
+
+/** True if the machine holds the floating address, or could take it from its holder. */
+export function isAddressKept({ holders, standbys }: AddressRoles, machine: string): boolean {
+  return holders.length > 0 && [...holders, ...standbys].includes(machine)
 }
 
 /** Throws CONDITION_FAILED for a cluster that no wait makes fit for a roll. */

@@ -96,7 +96,10 @@ class RollSteps {
     // Decoding fills in the absent fields.
     const status = v1.StatusReply.decode(v1.StatusReply.encode(composed).finish())
     const servers = this.#deps.machine.points.machines().filter(({ role }) => role === 'server')
-    return unaffordableReason(status, { storage: [], meta: [] }) ?? addressReason(status.endpoint, servers.length)
+    return (
+      unaffordableReason(status, { storage: [], meta: [] }) ??
+      addressReason(status.endpoint, this.#request.machine, servers.length)
+    )
   }
 
   async #check(): Promise<{ waitsFor: string; harms: string[]; states?: MachineRelease[] }> {

@@ -3,7 +3,15 @@
  * so this code may end at any point.
  */
 
-import { byHand, checkRollable, notDone, planRoll, type RollStep, unsettledReason } from '../../core/releases/plan.ts'
+import {
+  byHand,
+  checkRollable,
+  isAddressKept,
+  notDone,
+  planRoll,
+  type RollStep,
+  unsettledReason,
+} from '../../core/releases/plan.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { type MachineRelease, type ReleaseState, rollLimits } from '../../model/releases/release.ts'
 import { shortList } from '../../model/short-list.ts'
@@ -42,6 +50,8 @@ export class Roll {
   readonly #needed = new Set<string>()
   /** The disks that this client could write to before the roll. A firewall may hide the others. */
   #testedDisks = new Set<number>()
+  /** The machines that could hold the floating address before the roll. */
+  #addressMachines: readonly string[] = []
 
   constructor(env: Env, store: Store, link: RollLink, options: RollOptions) {
     this.#env = env
@@ -102,6 +112,8 @@ export class Roll {
     const backup = await this.#backUp()
     const tests = await this.#store.admin.testWrites(this.#limits).catch(() => [])
     this.#testedDisks = new Set(tests.flatMap(({ disk, error }) => (error === null ? disk : [])))
+    const { endpoint } = await this.#store.admin.status(this.#limits)
+    this.#addressMachines = [...(endpoint?.holders ?? []), ...(endpoint?.standbys ?? [])]
     const endProbe = await startProbe(this.#env, this.#store)
     const failure = await this.#restartAll(steps).then(
       () => null,
@@ -141,8 +153,12 @@ export class Roll {
     const final = steps.flatMap(({ machine, canGoBack }) => (canGoBack ? [] : machine))
     if (final.length > 0)
       risks.push(`${shortList(final)} cannot go back, because the running release is no longer installed`)
-    if (risks.length > 0 && this.#options.force !== true)
-      throw notDone(`${risks.join('; ')}: give --yes to accept that`)
+    const { to, restart, force } = this.#options
+    // The whole command, because "holdfast upgrade --yes" would raise the cluster version.
+    const flags = `${to === undefined ? '' : ` --to ${to}`}${restart === true ? ' --restart' : ''}`
+    const command = 'holdfast upgrade --roll --yes'
+    if (risks.length > 0 && force !== true)
+      throw notDone(`${risks.join('; ')}: to accept that, run "${command}${flags}"`)
     for (const risk of risks) this.#link.say(`accepted: ${risk}`)
   }
 
@@ -213,7 +229,7 @@ export class Roll {
         await this.#link.direct({ action: 'approve', machine, run: state.run })
       }
       if (state.phase !== 'ready') return unsettledReason([{ name: machine, state, isOld: false }])
-      if (state.running === to) return ''
+      if (state.running === to) return this.#addressFault(machine)
       this.#results.set(machine, 'went-back')
       const what = `release ${to} did not serve on machine ${machine}${fault && ` (${fault})`}`
       throw stopped(`${what}, which runs ${state.running} again: ${journal}`)
@@ -227,11 +243,20 @@ export class Roll {
     if (reason !== '') throw stopped(`${reason}: read "journalctl -u holdfast-server" on ${machine}, and ${byHand}`)
   }
 
+  async #addressFault(name: string): Promise<string> {
+    if (!this.#addressMachines.includes(name)) return ''
+    const { endpoint } = await this.#store.admin.status(this.#limits)
+    if (!endpoint?.setting.address || isAddressKept(endpoint, name)) return ''
+    return 'the server is not ready for the floating address'
+  }
+
   /** Judges only this machine. If another one has failed, going back would take a second machine away. */
   async #faultFromOutside(name: string): Promise<string> {
     const { admin } = this.#store
     const machine = (await admin.machines.list(this.#limits)).machines.find((one) => one.name === name)
     if (machine?.state !== 'up' && machine?.state !== 'maintenance') return 'the leader does not reach all processes'
+    const ofAddress = await this.#addressFault(name)
+    if (ofAddress !== '') return ofAddress
     if (this.#testedDisks.size === 0) return ''
     const tests = await admin.testWrites(this.#limits)
     const own = tests.filter(({ node, disk }) => machine.nodes.includes(node) && this.#testedDisks.has(disk))

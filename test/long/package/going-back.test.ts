@@ -20,7 +20,7 @@ requires(...debianNeeds).describe('a broken release under systemd', function () 
     network = await DebianNetwork.start()
     debian = await network.boot('alpha', '10.0.0.1')
     await debian.install(await testPackage({ version: '1.0.0' }))
-    await debian.run('mkdir -p /disks/a; holdfast server --init --single --systemd --disk /disks/a')
+    await debian.run('mkdir -p /disks/a; holdfast server --init --systemd --disk /disks/a')
     await debian.run('holdfast mb photos; echo kept | holdfast put - photos/first')
   })
   after(() => network?.stop())
@@ -32,6 +32,12 @@ requires(...debianNeeds).describe('a broken release under systemd', function () 
     expect(code).to.equal(4)
     expect(await debian.run('journalctl -u holdfast-server')).to.include('release 1.0.1 has not served within 20 s')
     expect(await debian.run('pgrep -xu holdfast sleep || holdfast cat photos/first')).to.equal('kept\n')
+  })
+
+  it('does not hinder a good one, whose roll ends with the floating address held', async () => {
+    await debian.run('holdfast address set 10.0.0.10')
+    await debian.run('cd /opt/holdfast/releases; cp -al 1.0.0 1.1.0')
+    await debian.run('holdfast upgrade --roll --yes; ip address show dev eth0 | grep 10.0.0.10/')
   })
 
   it('can be chosen by hand, and given up while the cluster is down', async () => {

@@ -2,7 +2,13 @@
 
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect } from 'chai'
-import { addressReason, planRoll, raiseProblem, releaseNotices } from '../../../src/core/releases/plan.ts'
+import {
+  addressReason,
+  isAddressKept,
+  planRoll,
+  raiseProblem,
+  releaseNotices,
+} from '../../../src/core/releases/plan.ts'
 import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { compareReleases, parseReleaseState, type ReleaseState } from '../../../src/model/releases/release.ts'
@@ -137,9 +143,15 @@ describe('the plan of a roll', () => {
   })
 
   it('waits for a standby of the floating address, unless there can be none', () => {
-    expect(addressReason({ holders: ['a'], standbys: [] }, 3)).to.include('no other machine')
-    expect(addressReason({ holders: ['a'], standbys: ['b'] }, 3)).to.equal('')
-    expect(addressReason({ holders: ['a'], standbys: [] }, 1)).to.equal('')
+    expect(addressReason({ holders: ['a'], standbys: [] }, 'a', 3)).to.include('no other machine')
+    expect(addressReason({ holders: ['a'], standbys: ['b'] }, 'a', 3)).to.equal('')
+    expect(addressReason({ holders: ['a'], standbys: [] }, 'a', 1)).to.equal('')
+    expect(addressReason({ holders: ['a'], standbys: [] }, 'b', 3)).to.equal('')
+    expect(['a', 'b', 'c'].filter((name) => isAddressKept({ holders: ['a'], standbys: ['b'] }, name))).to.eql([
+      'a',
+      'b',
+    ])
+    expect(isAddressKept({ holders: [], standbys: ['a'] }, 'a')).to.equal(false)
   })
 
   it('ignores a malformed report', async () => {

@@ -15,7 +15,7 @@ function ownerOf(dir: string): { readonly uid: number; readonly gid: number } {
     return statSync(dir)
   } catch (error) {
     const { message } = ioError('find a server in', dir, error)
-    throw notDone(`${message}: use sudo, or give its data directory with --dir`)
+    throw notDone(`${message}: use sudo, or run "holdfast upgrade --use RELEASE --dir DIR" with its data directory`)
   }
 }
 

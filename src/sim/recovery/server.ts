@@ -59,7 +59,7 @@ export class SimServer implements ServerPlace {
   }
 
   /** The process of `holdfast server` itself. */
-  get process(): SimProcess | undefined {
+  get mainProcess(): SimProcess | undefined {
     return this.#command?.supervisor.host
   }
 

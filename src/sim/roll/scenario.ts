@@ -95,8 +95,8 @@ const powerCut: Script = async (rolls, site) => {
 
 const wrongClocks: Script = async (rolls, site) => {
   const rolling = rolls.roll()
-  const { process } = await rolls.untilTrial()
-  if (process !== undefined) process.wallOffsetMs = site.random.pick([-1, 1]) * 3_600_000
+  const { mainProcess } = await rolls.untilTrial()
+  if (mainProcess !== undefined) mainProcess.wallOffsetMs = site.random.pick([-1, 1]) * 3_600_000
   await rolls.expectDone(rolling)
 }
 
@@ -110,9 +110,9 @@ const fewMachines: Script = async (rolls, site) => {
 }
 
 const plainRestart: Script = async (rolls, site) => {
-  const before = site.servers.map(({ process }) => process)
+  const before = site.servers.map(({ mainProcess }) => mainProcess)
   await rolls.underLoad(() => rolls.expectDone(rolls.roll({ restart: true }), oldRelease))
-  const kept = site.servers.flatMap(({ name, process }) => (before.includes(process) ? name : []))
+  const kept = site.servers.flatMap(({ name, mainProcess }) => (before.includes(mainProcess) ? name : []))
   demand(kept.length === 0, 'a restart of each machine', kept)
   await site.expectSilence(60_000)
 }

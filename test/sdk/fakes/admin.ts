@@ -66,6 +66,7 @@ export class FakeAdmin {
       return { listQuotas: { quotas: [cluster, ...[...this.quotas.values()].filter(({ bucket }) => bucket !== '')] } }
     }
     if (request.versionStatus) return { versionStatus: this.#versionStatus() }
+    if (request.listReleases) return { listReleases: { machines: [] } }
     if (request.raiseVersion) {
       const wanted = request.raiseVersion.version || this.#possible()
       if (wanted > this.#possible()) throw new StoreError('CONDITION_FAILED', 'a node does not support it')

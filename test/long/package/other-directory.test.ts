@@ -42,9 +42,10 @@ requires(...debianNeeds).describe('a first start under systemd', () => {
     expect(await machine.run('ls /srv/fast*/holdfast/disk')).to.include('extent-')
   })
 
-  it('saves an endpoint that other machines reach', async () => {
-    const env = await machine.run('holdfast user add app --bucket kept --save app; cat app/env')
-    expect(env).to.match(/AWS_ENDPOINT_URL='?https:\/\/10\.0\.0\.1:7480/)
+  it('warns of a loopback endpoint, and saves the name once it has one', async () => {
+    expect(await machine.run('holdfast user add early --save early 2>&1')).to.include('only this machine reaches')
+    await machine.run('holdfast address set --name s3.example.com; holdfast user add app --bucket kept --save app')
+    expect(await machine.run('cat app/env')).to.include('https://s3.example.com:7480')
     expect((await machine.attempt('. app/env')).output).to.include('read env with bash')
   })
 

@@ -12,9 +12,8 @@ import { diskPaths, eventually, killAll, type Server, type Sites } from './sites
 const Bucket = 'vault'
 /** The archive frees no file within a day, so the number of points bounds its size. */
 const pointsPerRun = 12
-/** A shorter interval brings the first rehearsal forward, and its finding would refuse the roll. */
-const pointsEveryMinMs = 300_000
-/** docs/operating/backup.md promises that a restore loses less than this. */
+const pointsEveryMinMs = 120_000
+/** docs/operating/backup.md promises that a restore loses less than this, unless the status has JOURNAL_LAGGING. */
 const journalLagMs = 2000
 
 function keyFile({ root }: Sites): string {
@@ -51,6 +50,10 @@ async function powerOff(servers: readonly Server[]): Promise<void> {
 export async function restoreFromJournal(sites: Sites): Promise<readonly Server[]> {
   const { servers, signal } = sites
   const [first] = servers
+  await eventually('the journals are current', signal, async () => {
+    const lagging = (await sites.status()).notices.find(({ code }) => code === 'JOURNAL_LAGGING')
+    if (lagging !== undefined) throw new Error(lagging.summary)
+  })
   await sites.run('mb last-change')
   await delay(journalLagMs)
   await powerOff(servers)

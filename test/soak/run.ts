@@ -134,7 +134,7 @@ export class Soak {
     await sites.run(`address set ${floatingAddress}`)
     sites.nbd.machine.write('/run/chat.url', sites.chat.url, 0o600)
     await sites.run('alert add chat --url-file /run/chat.url')
-    await Promise.all([this.#s3.prepare(), this.#volume.prepare(), addArchive(sites, this.#settings.runMs)])
+    await Promise.all([this.#s3.prepare(), this.#volume.prepare()])
     await sites.untilHealthy()
   }
 
@@ -144,10 +144,14 @@ export class Soak {
     const wait = (ms: number): Promise<void> => delay(Math.max(0, ms), undefined, { signal: sites.signal })
     const hold = (): Promise<void> => wait(Math.min(Math.max(faultEveryMs / 4, holdMs.min), holdMs.max))
     const spared = sites.servers[random.below(sites.servers.length)]!
+    let archived: Promise<void> | undefined
+    // It comes after the roll, which the finding of a skipped rehearsal would stop.
+    const startArchive = (): Promise<void> => (archived ??= addArchive(sites, runMs))
     const endMs = Date.now() + runMs
     let nextMs = Date.now() + faultEveryMs
     for (const kind of faultOrder(kinds, this.#random.fork('faults'))) {
       if (openingFaults.includes(kind)) nextMs = Math.min(nextMs, Date.now() + calmMs)
+      else await startArchive()
       if (nextMs + calmMs > endMs) break
       await wait(nextMs - Date.now())
       const leader = (await sites.untilHealthy()).meta.find(({ role }) => role === 'leader')?.address ?? ''
@@ -166,6 +170,7 @@ export class Soak {
       }
       nextMs = Math.max(startMs + faultEveryMs, Date.now() + calmMs)
     }
+    await startArchive()
     await wait(endMs - Date.now())
   }
 

@@ -70,7 +70,11 @@ needs.describe("long: a team's first year", () => {
     const addresses = team.servers.map(({ address }) => address).join(', ')
     const file = volumes.block('# /etc/holdfast/nbd.yaml', { '10.0.0.1, 10.0.0.2, 10.0.0.3': addresses })
     await site.own.run('sudo tee /etc/holdfast/nbd.yaml', file)
-    await site.own.run(volumes.command('holdfast-nbd.service /etc/systemd'))
+    await site.own.run(
+      volumes.command('holdfast-nbd.service /etc/systemd', {
+        '/opt/holdfast/installed': '"$(sudo npm root -g)"/holdfast',
+      }),
+    )
     await site.own.run(volumes.command('enable --now holdfast-nbd'))
     await site.untilProbe('readyz', ['127.0.0.1:11809'])
   }

@@ -38,6 +38,8 @@ const ownRuntime = `# A release uses its own Node.js. Links are resolved once, b
 self=$(readlink -f "$0") || exit
 [ "$self" = "$0" ] || exec "$self" "$@"
 export PATH="\${self%/bin/holdfast}/node/bin:$PATH"
+# Like a distribution's Node.js, it trusts the CAs that were added to the system.
+export NODE_USE_SYSTEM_CA="\${NODE_USE_SYSTEM_CA-1}"
 `
 
 /** Fills the new directory `tree` from the built checkout, and from the Node.js in `nodeDirectory`. */

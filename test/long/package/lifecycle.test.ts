@@ -65,9 +65,19 @@ requires(...debianNeeds).describe('the .deb', () => {
     await run('systemctl is-active holdfast-smart; sudo -u holdfast cat /run/holdfast-smart-drives/uptime')
   })
 
+  it('trusts a CA that was added to the system', async () => {
+    const request = "fetch('https://10.0.0.1:7490/').then((r) => r.status, () => 'refused').then(console.log)"
+    const probe = `echo "await ${request}" >probe.mjs; NODE_OPTIONS=--import=/root/probe.mjs holdfast --version`
+    expect(await run(probe)).to.equal('refused\n1.0.0')
+    await run(
+      'cp /var/lib/holdfast/security/certs/ca.pem /usr/local/share/ca-certificates/own.crt; update-ca-certificates',
+    )
+    expect(await run(probe)).to.equal('200\n1.0.0')
+  })
+
   it('takes a disk that was mounted after the start', async () => {
     await run('mkdir /disks/b /srv/b; chown holdfast /srv/b; echo /srv/b /disks/b none bind,nofail >>/etc/fstab')
-    await run('mount /disks/b; holdfast disk add alpha:/disks/b; [ -n "$(ls /srv/b)" ]')
+    await run('mount /disks/b; holdfast disk add alpha:/disks/b --shared-filesystem; [ -n "$(ls /srv/b)" ]')
   })
 
   it('schedules a drill with a command that outlives the release', async () => {
@@ -147,7 +157,7 @@ requires(...debianNeeds).describe('a machine that npm set up with 0.4.0', () => 
       echo 'SERVER_FLAGS=--init --single --disk /disks/a' >>/etc/holdfast/server.env
       echo HOLDFAST_BUCKETS=photos >>/etc/holdfast/server.env
       systemctl enable --now holdfast-server`)
-    await run('echo kept | holdfast put - photos/first', patienceMs)
+    await run('echo kept | holdfast put - photos/first --dir /var/lib/holdfast', patienceMs)
     started = await run(mainPid)
     await debian.upload(await testPackage({ version: '1.0.0' }))
   })
@@ -185,7 +195,7 @@ requires(...debianNeeds).describe('a machine that npm set up with 0.4.0', () => 
   it('returns to the npm install after a purge', async () => {
     await run('apt-get purge -y holdfast')
     await debian.reboot()
-    expect(await run('holdfast cat photos/first', patienceMs)).to.equal('kept')
+    expect(await run('holdfast cat photos/first --dir /var/lib/holdfast', patienceMs)).to.equal('kept')
     started = await run(mainPid)
     await expectUntouched()
   })

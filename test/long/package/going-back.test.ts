@@ -5,7 +5,7 @@ import { type Debian, DebianNetwork, debianNeeds } from '../../support/package/d
 import { testPackage } from '../../support/package/packages.ts'
 import { requires } from '../../support/requires.ts'
 
-requires(...debianNeeds).describe('a broken release under systemd', function () {
+requires(...debianNeeds).describe('a broken release under systemd', function (this: Mocha.Suite) {
   this.timeout(400_000)
   let network: DebianNetwork
   let debian: Debian

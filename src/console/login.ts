@@ -1,6 +1,6 @@
 /** The HTTP side of login sessions: the cookies, and the limit on failed logins. */
 
-import { forwardedSender } from '../core/s3/request/head.ts'
+import { forwardedSender } from '../model/endpoint/forwarded.ts'
 import { isLoopbackIp } from '../model/address.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
 import { type Credentials, type RelayedClient, tlsVersionOf } from '../model/access/security.ts'

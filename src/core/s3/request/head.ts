@@ -1,7 +1,7 @@
 /** Reads a request's line and headers: which bucket and key it names, and who sent it over which transport. */
 
 import { utf8Length } from '../../../base/bytes.ts'
-import { tlsVersionOf } from '../../../model/access/security.ts'
+import { forwardedSender, lastOf } from '../../../model/endpoint/forwarded.ts'
 import { keyBytesMax } from '../../../model/names.ts'
 import { S3Error } from '../errors.ts'
 import { decodePath, parseQuery, type QueryPair, rawText } from './uri.ts'
@@ -69,29 +69,6 @@ function bucketOfHost(host: string, domains: readonly string[]): string | undefi
     if (domain.length > longest.length && (name === domain || name.endsWith(`.${domain}`))) longest = domain
   }
   return longest === '' ? undefined : name.slice(0, -longest.length - 1) || undefined
-}
-
-/** A proxy appends to what the client sent, so only the last value is the proxy's own. */
-function lastOf(list: string | undefined): string | undefined {
-  return list?.slice(list.lastIndexOf(',') + 1).trim() || undefined
-}
-
-/** The nearest address that is not a trusted proxy. The client may have forged those before it. */
-function clientOf(forwardedFor: string | undefined, peer: string, isTrustedProxy: Site['isTrustedProxy']): string {
-  if (forwardedFor === undefined) return peer
-  const hops = forwardedFor.split(',').map((hop) => hop.trim().replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, '$1$2'))
-  return hops.findLast((hop) => !isTrustedProxy(hop)) ?? hops[0] ?? peer
-}
-
-type Sender = Pick<RequestHead, 'sourceIp' | 'isTls' | 'tlsVersion'>
-
-/** The client that a trusted proxy names. Where a header is missing, the proxy's own connection counts. */
-export function forwardedSender(proxy: Sender, headers: HeaderValues, isTrustedProxy: Site['isTrustedProxy']): Sender {
-  const sourceIp = clientOf(headers['x-forwarded-for'], proxy.sourceIp, isTrustedProxy)
-  const scheme = lastOf(headers['x-forwarded-proto'])
-  if (scheme === undefined) return { ...proxy, sourceIp }
-  const isTls = scheme.toLowerCase() === 'https'
-  return { sourceIp, isTls, tlsVersion: isTls ? tlsVersionOf(lastOf(headers['x-forwarded-tls-version'])) : undefined }
 }
 
 /** Throws InvalidURI, InvalidArgument or KeyTooLongError. */

@@ -25,7 +25,7 @@ import { makeDirectory } from '../process/directories.ts'
 import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
 import type { RunNodes } from './archive-restore/command.ts'
-import { checkNotRootInUnit } from './checks/directories.ts'
+import { isRootInUnit } from './checks/directories.ts'
 import { lockDirectory } from './checks/directory-lock.ts'
 import { chooseSocketDirectory } from './checks/socket-directory.ts'
 import { type CheckedStart, checkStart, takeEnvironment } from './checks/start.ts'
@@ -180,7 +180,11 @@ async function run(start: Start): Promise<void> {
   checkRestoreFlags(values)
   if (switchOf(values, 'restore')) return restore(start, environment, stopping.signal)
   const dir = await followLinks(directoryOf(values))
-  checkNotRootInUnit(dir)
+  if (isRootInUnit(dir)) {
+    start.warn(`this server runs as the user holdfast, who owns ${dir}: add --systemd to leave it running`)
+    const { becomeOwner } = await import('./setup/restore.ts')
+    becomeOwner(`${dir}/server.json`)
+  }
   await lockDirectory(dir)
   chooseSocketDirectory(dir)
   const alerter = alerterOf(start)

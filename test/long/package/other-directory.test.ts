@@ -49,10 +49,14 @@ requires(...debianNeeds).describe('a first start under systemd', () => {
     expect((await machine.attempt('. app/env')).output).to.include('read env with bash')
   })
 
-  it('refuses root in the foreground, and stays enabled while its directory is not mounted', async () => {
+  it('leaves no file of root after a start in the foreground, and stays enabled while its directory is not mounted', async () => {
     const said = async (script: string): Promise<string> => (await machine.attempt(script)).output
     await machine.run('systemctl stop holdfast-server')
-    expect(await said('timeout 30 holdfast server --data /var/lib/holdfast')).to.include('add --systemd')
+    const foreground = `holdfast server --data /var/lib/holdfast >out 2>&1 &
+      until grep -q 'holdfast is ready' out; do kill -0 $! || break; sleep 0.2; done
+      echo again | holdfast put - kept/b; holdfast cat kept/b; kill $!; wait; cat out`
+    expect(await machine.run(foreground, 90_000)).to.match(/^again$[^]*add --systemd/m)
+    expect(await said('find /var/lib/holdfast/ -user root')).to.equal('')
     expect(await said('mv /srv/fast* /srv/away; holdfast server --systemd')).to.include('which is missing: mount it')
     expect(await said(`mkdir -p '/srv/fast ssd/holdfast'; holdfast server --systemd`)).to.include('is mounted')
     expect(await said(`mkdir .holdfast; ${init} --metrics-token-file /srv/none`)).to.include('move that away')

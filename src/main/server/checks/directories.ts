@@ -21,13 +21,11 @@ export async function checkUsable(what: string, path: string): Promise<void> {
   if (problem !== undefined) throw refusal(`${what} ${path} ${problem}`)
 }
 
-/** Throws USAGE if root would leave files that the unit cannot open. A server that root has always run goes on. */
-export function checkNotRootInUnit(dir: string): void {
+/** True if root would leave files that the unit cannot open. It is false for a server that root has always run. */
+export function isRootInUnit(dir: string): boolean {
   const uid = process.geteuid?.() === 0 ? serviceUser('/etc') : undefined
   const state = join(dir, 'server.json')
-  if (!uid || !existsSync(state) || statSync(state).uid !== uid) return
-  const advice = 'add --systemd, or run it in the foreground with "sudo -u holdfast"'
-  throw refusal(`${dir} belongs to the user holdfast, who could not open the files that root writes: ${advice}`)
+  return Boolean(uid) && existsSync(state) && statSync(state).uid === uid
 }
 
 /** Throws USAGE for a volume of MinIO. The other checks would advise changing its owner. */

@@ -83,7 +83,8 @@ for (const end of ['kill', 'stop'] as const) {
           (await admin.status()).codes.find(({ code }) => code === 'DISK_FAILED'),
         ),
       )
-      await followAdvice(one, summary)
+      // The message also says what to do if the drive is dead.
+      await followAdvice(one, summary, { only: 'rebuild-identity' })
       await one.untilHealthy(1)
       await expectOnlyLost(one, [])
     })

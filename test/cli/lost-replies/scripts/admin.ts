@@ -111,7 +111,8 @@ const members: Script = {
     added.start()
     await t.change('meta add m4=m4:7400', { says: /^added m4/ })
     await t.until(async () => (await near.admin.admin.meta.ls()).every(({ reachable }) => reachable))
-    await t.change('meta remove m4', { says: /removed m4/ })
+    // A leader that crashes during the command may still be down, and the command then rightly asks for --yes.
+    await t.change('meta remove m4 --yes', { says: /removed m4/ })
     const { revoked } = await near.admin.access.security.status()
     expect(revoked.map(({ node }) => node)).to.deep.equal(['m4'])
     await t.change('machine members 5', { code: 4 })

@@ -40,7 +40,7 @@ describe('admin commands', () => {
     ]) {
       const { code, out } = await run(...command.split(' '), '--help')
       expect(code).to.equal(0)
-      expect(out, command).to.match(/Usage: holdfast [^]*--json[^]*--timeout[^]*Examples:\n {2}holdfast /)
+      expect(out, command).to.match(/Usage: holdfast [^]*--json[^]*--timeout[^]*Examples:\n( {2}# .*\n)? {2}holdfast /)
     }
     const wrong = [
       ['meta', 'add', 'm4'],

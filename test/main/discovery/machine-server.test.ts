@@ -4,7 +4,7 @@ import { chmodSync, chownSync, mkdirSync, symlinkSync, writeFileSync } from 'nod
 import { dirname } from 'node:path'
 import { expect } from 'chai'
 import { clientDirectory, findMachineServer } from '../../../src/main/discovery/machine-server.ts'
-import { type Running, spawnProgram } from '../../support/processes.ts'
+import { type Running, spawnProgram, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -26,11 +26,13 @@ describe("the search for this machine's server", () => {
   }
 
   /** A process with the command line of a server. */
-  function run(dir: string, flags = ['--data', path(dir)], env = {}): void {
-    write('holdfast', 'while :; do sleep 0.1; done')
+  async function run(dir: string, flags = ['--data', path(dir)], env = {}): Promise<void> {
+    write('holdfast', 'echo started; while :; do sleep 0.1; done')
     const running = spawnProgram('sh', [path('holdfast'), 'server', ...flags], { cwd: path(), env })
     started.push(running)
     record(dir, running.pid)
+    // A spawn returns before /proc shows the command line and the environment.
+    await until('the script runs', () => running.output().includes('started'))
   }
 
   async function stopAll(): Promise<void> {
@@ -43,7 +45,7 @@ describe("the search for this machine's server", () => {
   it('finds a running server however its directory was given', async () => {
     write('server.yaml', 'port: 1\ndata: my data\n')
     for (const flags of [['--data', path('my data')], ['--data=my data'], ['--config', 'server.yaml'], []]) {
-      run('my data', flags, flags.length === 0 ? { HOLDFAST_DATA: 'my data' } : {})
+      await run('my data', flags, flags.length === 0 ? { HOLDFAST_DATA: 'my data' } : {})
       expect(find(), flags.join(' ')).to.equal(path('my data'))
       await stopAll()
       expect(find()).to.equal(undefined)
@@ -61,14 +63,14 @@ describe("the search for this machine's server", () => {
     expect(find()).to.equal(path('two 2'))
   })
 
-  it('does not guess between two clusters', () => {
-    run('one')
-    run('two')
+  it('does not guess between two clusters', async () => {
+    await run('one')
+    await run('two')
     expect(find).to.throw('servers of several')
   })
 
-  it('yields to every other name of a cluster', () => {
-    run('one')
+  it('yields to every other name of a cluster', async () => {
+    await run('one')
     const before = process.cwd()
     process.chdir(path())
     try {
@@ -84,8 +86,8 @@ describe("the search for this machine's server", () => {
     }
   })
 
-  it('refuses a directory that others can write or replace', () => {
-    run('up/data')
+  it('refuses a directory that others can write or replace', async () => {
+    await run('up/data')
     for (const name of ['up', 'up/data', 'up/data/cluster.json']) {
       chmodSync(path(name), 0o777)
       expect(find).to.throw(`another user can change ${path(name)}:`)
@@ -95,17 +97,20 @@ describe("the search for this machine's server", () => {
     expect(find).to.throw('another user can change')
   })
 
-  requires({ root: process.getuid?.() === 0 }).it('trusts only the user holdfast, and tells others to use sudo', () => {
-    run('data')
-    chownSync(path('data'), stranger, stranger)
-    expect(find).to.throw('another user can change')
-    write('etc/passwd', `holdfast:x:${stranger}:${stranger}::/:\n`)
-    expect(find()).to.equal(path('data'))
-    process.seteuid!(stranger + 1)
-    try {
-      expect(find).to.throw('run the command with sudo')
-    } finally {
-      process.seteuid!(0)
-    }
-  })
+  requires({ root: process.getuid?.() === 0 }).it(
+    'trusts only the user holdfast, and tells others to use sudo',
+    async () => {
+      await run('data')
+      chownSync(path('data'), stranger, stranger)
+      expect(find).to.throw('another user can change')
+      write('etc/passwd', `holdfast:x:${stranger}:${stranger}::/:\n`)
+      expect(find()).to.equal(path('data'))
+      process.seteuid!(stranger + 1)
+      try {
+        expect(find).to.throw('run the command with sudo')
+      } finally {
+        process.seteuid!(0)
+      }
+    },
+  )
 })

@@ -92,7 +92,7 @@ describe('the bundle', () => {
     const names = async (first: string): Promise<string[]> =>
       (await createProgram(surroundings, { version }, first)).commands.map((command) => command.name())
     expect(await names('ls')).to.have.members((await names('')).filter(isObjectCommand))
-    expect(holdfast(['ls', '--help'])).to.match(/^Usage: holdfast ls /)
+    expect(holdfast(['ls', '--help'])).to.match(/^Usage: holdfast ls\|list /)
   })
 
   it('gives a command that starts without the others all its options and subcommands', async () => {

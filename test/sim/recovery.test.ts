@@ -25,7 +25,7 @@ describe('sim: recovery', () => {
   })
 
   it('names the journal of a machine that kept running while the others were rolled back', async () => {
-    expect((await run(340)).plan).to.match(/clone.*--restore --backup \S+ on b/)
+    expect((await run(2130)).plan).to.match(/clone.*--restore --backup \S+ on b/)
   })
 
   it('restores from a meta directory that predates a restore, if the disk is older still', async () => {

@@ -62,8 +62,9 @@ export class Erasure {
   }
 
   policiesChanged(): void {
-    const loading = (this.#loading = this.#loads.run())
-    this.#context.run('read the erasure coding policies', () => loading)
+    // If the task does not run, the next survey reads the policies itself.
+    this.#loading = undefined
+    this.#context.run('read the erasure coding policies', () => (this.#loading = this.#loads.run()))
   }
 
   /** An upgrade gives the policies their queues. */

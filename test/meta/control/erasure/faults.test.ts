@@ -247,3 +247,20 @@ describe('conversion and a restored backup', () => {
     }),
   )
 })
+
+describe('conversion after the end of a term', () => {
+  it(
+    'reads no policies, because the store may be closed and nothing would handle that error',
+    onStripes({}, async (cluster) => {
+      const term = cluster.leadership
+      let reads = 0
+      term.context.queries.erasureBuckets = async () => (reads++, [])
+      term.erasure.policiesChanged()
+      await cluster.until('the policies are read', () => reads === 1)
+      term.end()
+      term.erasure.start()
+      await cluster.sleep(100)
+      assert.equal(reads, 1)
+    }),
+  )
+})

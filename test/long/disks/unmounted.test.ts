@@ -81,7 +81,8 @@ describe('real processes: a disk that is not mounted', () => {
     await cluster.untilFull()
     await until('both disks hold chunks', async () => {
       await put(2)
-      return (await nodeOf('s2'))?.disks.every((disk) => disk.chunks > 0)
+      // A node is ready without a disk that is slow to open, so the list can have one disk at first.
+      return (await nodeOf('s2'))?.disks.filter((disk) => disk.chunks > 0).length === 2
     })
     await cluster.kill('s2', 'SIGTERM')
     await rename(second, `${second}.away`)

@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { unsafeReason, otherFailure } from '../../src/core/drills/state.ts'
+import { unfitReason } from '../../src/core/releases/fitness.ts'
 import type { Targets } from '../../src/model/drills/live.ts'
 import { scenarios } from '../../src/drills/scenarios.ts'
 import type { ClusterStatus, StatusNode } from '../../src/sdk/api/admin-types.ts'
@@ -108,5 +109,32 @@ describe('drills: the safety check', () => {
     const away = healthy.meta.map((one) => (one.id === 'm3' ? { ...one, reachable: false } : one))
     expect(otherFailure({ ...healthy, meta: away }, hit(['s1'], ['m3']))).to.equal(undefined)
     expect(otherFailure({ ...healthy, meta: away }, hit(['s1']))).to.match(/m3 became unreachable/)
+  })
+})
+
+describe('the safety check of a roll', () => {
+  const degraded = (...names: string[]): ClusterStatus => {
+    const codes = names.map((code) => ({ code, summary: code }))
+    return { ...healthy, verdict: 'degraded', summary: 'unwell', codes, notices: [] } as unknown as ClusterStatus
+  }
+
+  it('ignores the findings that do not affect a restart', () => {
+    for (const code of ['REHEARSAL_SKIPPED', 'ARCHIVE_LATE', 'ALERT_FAILING', 'REPLICATION_BROKEN', 'SPACE_LOW'])
+      expect(unfitReason(degraded(code, 'VERSION_BEHIND')), code).to.equal(undefined)
+  })
+
+  it('names any other finding, also an unknown one', () => {
+    for (const code of ['GATEWAY_DOWN', 'DISK_FAILING', 'META_LOW_SPACE', 'PUTS_REFUSED', 'TASK_STOPPED', 'NEW'])
+      expect(unfitReason(degraded('REHEARSAL_SKIPPED', code))).to.equal(`the cluster is degraded: ${code}`)
+  })
+
+  it('still judges the data and the nodes, but allows a full disk', () => {
+    const status = degraded('REHEARSAL_SKIPPED')
+    const disks = node('s1', 'a').disks.map((disk) => ({ ...disk, freeForNewBytes: 0 }))
+    expect(unfitReason({ ...status, verdict: 'at-risk' })).to.include('unwell')
+    expect(unfitReason({ ...status, notices: degraded('SPREAD_UNCHECKED').codes })).to.equal('SPREAD_UNCHECKED')
+    expect(unfitReason({ ...status, chunks: { ...status.chunks, full: 9 } })).to.include('under-replicated')
+    expect(unfitReason({ ...status, nodes: [node('s1', 'a', { health: 'down' })] })).to.include('is down')
+    expect(unfitReason({ ...status, nodes: [node('s1', 'a', { disks })] })).to.equal(undefined)
   })
 })

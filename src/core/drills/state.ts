@@ -10,7 +10,7 @@ type Rows<Row> = readonly Readonly<Row>[]
 type Maybe<Value> = Readonly<Value> | null | undefined
 
 /** What the SDK's status and the leader's reply have in common. */
-interface ClusterStatus {
+export interface ClusterStatus {
   readonly verdict: string
   readonly summary: string
   readonly codes: Rows<{ code: string; summary: string }>
@@ -42,7 +42,10 @@ type WithIncidents = { readonly incidents: Rows<{ id: number; open: boolean; kin
 const nodesForPuts = 2
 
 /** Describes the first problem found. Undefined if the cluster is healthy. */
-export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | undefined {
+export function firstProblem(
+  { chunks, meta, nodes }: ClusterStatus,
+  allowsFullDisks: boolean = false,
+): string | undefined {
   if (!chunks) return 'the chunks are not counted yet'
   if (chunks.lost > 0) return `${chunks.lost} chunks have no available replica`
   if (chunks.checking) return `${chunks.checking} chunks are being checked`
@@ -57,7 +60,7 @@ export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | u
     for (const { number, state, reason, reconciled, freeForNewBytes } of disks) {
       if (state !== 'ok') return `disk ${number} of ${id} is ${state}${reason === '' ? '' : `: ${reason}`}`
       if (!reconciled) return `disk ${number} of ${id} is not reconciled yet`
-      if (freeForNewBytes === 0) return `disk ${number} of ${id} is full`
+      if (freeForNewBytes === 0 && !allowsFullDisks) return `disk ${number} of ${id} is full`
     }
   }
   const stalled = meta.find(({ logFault }) => logFault)
@@ -83,13 +86,16 @@ export function unsafeReason(status: ClusterStatus & WithIncidents, hit: Targets
   return lossReason(status, hit)
 }
 
+/** Set while the leader does not know yet which failures the data survives. */
+export function uncheckedReason({ codes, notices }: ClusterStatus): string | undefined {
+  return [...codes, ...notices].find(({ code }) => code === 'SPREAD_UNCHECKED' || code === 'CHUNKS_CHECKING')?.summary
+}
+
 /** The leader's check before each fault. It allows open incidents, because an earlier fault of the drill leaves one. */
 export function unaffordableReason(status: ClusterStatus, hit: Targets): string | undefined {
   if (status.verdict !== 'healthy') return `the cluster is ${status.summary}`
-  const unchecked = [...status.codes, ...status.notices].find(
-    ({ code }) => code === 'SPREAD_UNCHECKED' || code === 'CHUNKS_CHECKING',
-  )
-  if (unchecked !== undefined) return unchecked.summary
+  const unchecked = uncheckedReason(status)
+  if (unchecked !== undefined) return unchecked
   const { gateways = [] } = hit
   if (gateways.length > 0 && !status.gateways.some(({ id, state }) => state === 'up' && !gateways.includes(id)))
     return 'no S3 gateway would be left'

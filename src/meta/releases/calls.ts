@@ -7,7 +7,7 @@
  */
 
 import { Mutex } from '../../base/async/mutex.ts'
-import { unaffordableReason } from '../../core/drills/state.ts'
+import { unfitReason } from '../../core/releases/fitness.ts'
 import { addressReason, notDone, unsettledReason } from '../../core/releases/plan.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkReleaseName, type MachineRelease, releaseProblem, rollLimits } from '../../model/releases/release.ts'
@@ -96,10 +96,7 @@ class RollSteps {
     // Decoding fills in the absent fields.
     const status = v1.StatusReply.decode(v1.StatusReply.encode(composed).finish())
     const servers = this.#deps.machine.points.machines().filter(({ role }) => role === 'server')
-    return (
-      unaffordableReason(status, { storage: [], meta: [] }) ??
-      addressReason(status.endpoint, this.#request.machine, servers.length)
-    )
+    return unfitReason(status) ?? addressReason(status.endpoint, this.#request.machine, servers.length)
   }
 
   async #check(): Promise<{ waitsFor: string; harms: string[]; states?: MachineRelease[] }> {

@@ -5,9 +5,10 @@ import { join } from 'node:path'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { diskIdentityName } from '../../model/identity-names.ts'
+import type { Member } from '../../server/member/member.ts'
 import { readGuarded, unlessHung } from '../node/disks/hung-disks.ts'
 import { archiverArguments, type Layout } from '../server/child-arguments.ts'
-import type { ArchiverStart } from '../supervisor/jobs.ts'
+import type { ArchiverSource, ArchiverStart } from '../supervisor/jobs.ts'
 import { removeRehearsals, scratchFolderName } from './scratch-folders.ts'
 
 /** Rejects if the disk takes no writes. An empty mount point gets no folder. */
@@ -31,12 +32,16 @@ async function chooseDisk(disks: readonly string[], current: string | undefined)
   return chosen
 }
 
-export function serverArchiver(layout: Layout, assignment: () => Assignment): () => Promise<ArchiverStart | undefined> {
+export function serverArchiver(
+  layout: Layout,
+  assignment: () => Assignment,
+  own: Pick<Member, 'lostId' | 'onFollowed'>,
+): ArchiverSource {
   let disk: string | undefined
-  return async () => {
+  const choose = async (): Promise<ArchiverStart | undefined> => {
     const { member } = assignment()
-    // Only a member has the master key.
-    if (member?.state !== 'member') return undefined
+    // Only a member has the master key. The cluster revokes the certificate of one that has lost its data.
+    if (member?.state !== 'member' || member.id === own.lostId) return undefined
     const { disks } = layout.settings
     const isFirst = disk === undefined
     disk = await chooseDisk(disks, disk)
@@ -46,4 +51,5 @@ export function serverArchiver(layout: Layout, assignment: () => Assignment): ()
     const directory = join(disk, scratchFolderName)
     return { id: member.id, directory, args: () => archiverArguments(layout, assignment(), member.id, directory) }
   }
+  return { choose, watch: (onChange) => void (own.onFollowed = onChange) }
 }

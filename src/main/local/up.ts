@@ -129,7 +129,7 @@ export async function runUp(
         store,
         supervisor,
         () => cluster.replicatorArguments(),
-        async () => cluster.archiver(),
+        { choose: async () => cluster.archiver() },
         controller.signal,
       ),
     ])

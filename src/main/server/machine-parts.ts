@@ -190,7 +190,7 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
       withOwnClient(env, members(), certificateOf(settings, 'gateway', id), (store) => {
         onStore(store)
         onOpen()
-        const archiver = serverArchiver(layout, () => enrollment.assignment)
+        const archiver = serverArchiver(layout, () => enrollment.assignment, start.member)
         return followJobs(
           store,
           supervisor,

@@ -1,5 +1,6 @@
 /** Runs a replicator and an archiver while the cluster has jobs for them, so that other clusters spend no memory on them. */
 
+import { Mutex } from '../../base/async/mutex.ts'
 import { Backoff } from '../../base/backoff.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { isArchiveKind } from '../../model/replication/jobs.ts'
@@ -24,6 +25,13 @@ export interface ArchiverStart {
   readonly args: Arguments
 }
 
+export interface ArchiverSource {
+  /** Undefined if this machine must run none. */
+  choose(): Promise<ArchiverStart | undefined>
+  /** `onChange` is called when the choice may differ although the jobs are the same. */
+  watch?(onChange: () => void): void
+}
+
 /** The returned function stops the child without `args`, and replaces it for a new `variant`. */
 function keeperOf(
   supervisor: Supervisor,
@@ -46,7 +54,7 @@ export async function followJobs(
   store: Store,
   supervisor: Supervisor,
   args: Arguments,
-  archiver: () => Promise<ArchiverStart | undefined>,
+  archiver: ArchiverSource,
   signal: AbortSignal,
 ): Promise<void> {
   const clock = createNodeClock()
@@ -58,7 +66,7 @@ export async function followJobs(
   const followArchives = async ({ jobs, revision }: JobList): Promise<void> => {
     let start: ArchiverStart | undefined
     try {
-      if (jobs.some(({ kind }) => kind === 'archive')) start = await archiver()
+      if (jobs.some(({ kind }) => kind === 'archive')) start = await archiver.choose()
     } finally {
       // Without a working disk, this machine leaves the jobs to another one.
       await setArchiver(start?.args, `${start?.id} ${start?.directory}`)
@@ -68,6 +76,15 @@ export async function followJobs(
       removeOldFolders(directory, [], revision).catch(() => undefined)
     directory = start?.directory
   }
+  const turns = new Mutex()
+  let known: JobList | undefined
+  const updateArchiver = (): Promise<void> =>
+    turns.run(async () => {
+      const list = known
+      if (list !== undefined && !signal.aborted) await archiving.run(() => followArchives(list)).catch(() => undefined)
+    })
+  // The archiver uses the member's certificate, so it must not outlast the member until the next poll ends.
+  archiver.watch?.(() => void updateArchiver())
   for (let after: number | undefined; !signal.aborted; ) {
     const startMs = performance.now()
     const wait = after === undefined ? {} : { after, waitMs: pollMs }
@@ -76,12 +93,13 @@ export async function followJobs(
     if (list !== undefined && !signal.aborted) {
       const replicates = list.jobs.some(({ kind }) => !isArchiveKind(kind))
       await task.run(() => setReplicator(replicates ? args : undefined)).catch(() => undefined)
-      await archiving.run(() => followArchives(list)).catch(() => undefined)
+      known = list
+      await updateArchiver()
     }
     const isNews = list !== undefined && list.revision !== after
     after = list?.revision ?? after
     if (isNews || performance.now() - startMs >= pollMs / 2) backoff.reset()
     else await sleep(clock, backoff.next(1), signal).catch(() => undefined)
   }
-  await Promise.all([setReplicator(undefined), setArchiver(undefined)])
+  await Promise.all([setReplicator(undefined), turns.run(() => setArchiver(undefined))])
 }

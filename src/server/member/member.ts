@@ -36,6 +36,8 @@ export class Member {
   assignment: Assignment | undefined
   /** The id of the member that this machine should run, if its directory is empty or beyond repair. */
   lostId: string | undefined
+  /** Called at the end of each `follow`. */
+  onFollowed: () => void = () => undefined
 
   constructor(
     data: DataDirectory,
@@ -59,6 +61,7 @@ export class Member {
       .then(() => this.#match(assignment))
       .catch((error: unknown) => this.#say(asStoreError(error, 'start the meta node').message))
     await this.#queue
+    this.onFollowed()
     if (this.#damage !== undefined && isOnlyMember(assignment)) throw new StoreError('DATA_LOST', this.#damage)
   }
 

@@ -41,6 +41,9 @@ function kill({ sampler }: Target, processes: readonly Process[]): void {
 function killOne(name: string): Fault {
   const inject = async (target: Target): Promise<void> => {
     const running = (): Process[] => target.victim.processes.filter(({ command }) => command === name)
+    await eventually(`${name} runs`, target.sites.signal, () => {
+      if (running().length === 0) throw new Error('it has not returned after an earlier fault')
+    })
     const killed = running()
     kill(target, killed)
     await eventually(`${name} is restarted`, target.sites.signal, () => {
@@ -156,15 +159,20 @@ export const faults = {
       })
     },
   },
-  /** Another program takes every free byte, also the node's reserve. */
+  /** Another program takes every free byte, also the node's reserve. The server moves or stops an archiver that has no room. */
   'fill-disk': {
+    isFatal: true,
     async inject(target) {
       const { machine, paths, disks } = target.victim
+      const archivers = (): Process[] => target.victim.processes.filter(({ command }) => command === 'archiver')
+      target.sampler.expectEnd(archivers())
       for (const path of paths) {
         const output = await machine.run(`LC_ALL=C cat /dev/zero 2>&1 >${path}/filler || true`)
         if (!output.includes('No space left')) throw new Error(`the disk was not filled: ${output}`)
       }
-      await target.hold()
+      // One that has moved may have to move again.
+      const watch = setInterval(() => target.sampler.expectEnd(archivers()), 1000)
+      await target.hold().finally(() => clearInterval(watch))
       for (const disk of disks) rmSync(join(disk, 'filler'))
     },
   },

@@ -30,10 +30,12 @@ if (isMainThread) {
   // An earlier process may have had this pid.
   report('')
   let collect: (() => void) | undefined
-  setInterval(() => {
+  const probe = (): void => {
     collect ??= collector()
     collect()
     const heap = getHeapStatistics()
     report([process.memoryUsage.rss(), heap.total_physical_size, heap.used_heap_size].join())
-  }, everyMs).unref()
+  }
+  // Processes that start together must not collect together. On two cores, that pauses them long enough for an election.
+  setTimeout(() => setInterval(probe, everyMs).unref(), Math.random() * everyMs).unref()
 }

@@ -135,6 +135,7 @@ export class Soak {
     sites.nbd.machine.write('/run/chat.url', sites.chat.url, 0o600)
     await sites.run('alert add chat --url-file /run/chat.url')
     await Promise.all([this.#s3.prepare(), this.#volume.prepare()])
+    await addArchive(sites, this.#settings.runMs)
     await sites.untilHealthy()
   }
 
@@ -144,14 +145,10 @@ export class Soak {
     const wait = (ms: number): Promise<void> => delay(Math.max(0, ms), undefined, { signal: sites.signal })
     const hold = (): Promise<void> => wait(Math.min(Math.max(faultEveryMs / 4, holdMs.min), holdMs.max))
     const spared = sites.servers[random.below(sites.servers.length)]!
-    let archived: Promise<void> | undefined
-    // It comes after the roll, which the finding of a skipped rehearsal would stop.
-    const startArchive = (): Promise<void> => (archived ??= addArchive(sites, runMs))
     const endMs = Date.now() + runMs
     let nextMs = Date.now() + faultEveryMs
     for (const kind of faultOrder(kinds, this.#random.fork('faults'))) {
       if (openingFaults.includes(kind)) nextMs = Math.min(nextMs, Date.now() + calmMs)
-      else await startArchive()
       if (nextMs + calmMs > endMs) break
       await wait(nextMs - Date.now())
       const leader = (await sites.untilHealthy()).meta.find(({ role }) => role === 'leader')?.address ?? ''
@@ -170,7 +167,6 @@ export class Soak {
       }
       nextMs = Math.max(startMs + faultEveryMs, Date.now() + calmMs)
     }
-    await startArchive()
     await wait(endMs - Date.now())
   }
 
@@ -182,6 +178,8 @@ export class Soak {
       if ((this.#journal.successes.volume.at(-1) ?? 0) < sinceMs) throw new Error('the volume flushes nothing')
     })
     await this.#sites.untilHealthy()
+    // The fault may have moved the floating address meanwhile.
+    this.#floating.closeIdleConnections()
   }
 
   async #verify(): Promise<void> {

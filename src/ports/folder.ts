@@ -1,7 +1,7 @@
 /** A folder of large files that are written and read in order. Calls reject with IO or NO_SPACE, and may hang. */
 export interface Folder {
-  /** Empty if the folder is missing. */
-  list(): Promise<FolderEntry[]>
+  /** Empty if the folder is missing. Only the files that `isWanted` accepts are measured and listed. */
+  list(isWanted?: (name: string) => boolean): Promise<FolderEntry[]>
   open(name: string): Promise<FileReader>
   /** Creates or empties a file, and creates the folder if its parent exists. The name is durable when it resolves. */
   create(name: string): Promise<FileWriter>

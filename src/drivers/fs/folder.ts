@@ -22,9 +22,10 @@ export function withFileError<T>(doing: string, work: Promise<T>): Promise<T> {
   })
 }
 
-async function list(path: string): Promise<FolderEntry[]> {
+async function list(path: string, isWanted?: (name: string) => boolean): Promise<FolderEntry[]> {
   const entries: FolderEntry[] = []
   for (const name of (await ignoring('ENOENT', readdir(path))) ?? []) {
+    if (isWanted?.(name) === false) continue
     const found = await ignoring('ENOENT', stat(join(path, name)))
     if (found?.isFile() === true) entries.push({ name, bytes: found.size })
   }
@@ -62,7 +63,7 @@ export function createFolder(path: string): Folder {
   const at = (name: string): string => join(path, name)
   const move = (from: string, to: string): Promise<void> => changeNames(path, () => rename(at(from), at(to)))
   return {
-    list: () => withFileError(`list ${path}`, list(path)),
+    list: (isWanted) => withFileError(`list ${path}`, list(path, isWanted)),
     open: (name) => withFileError(`open ${at(name)}`, openReader(at(name))),
     create: (name) => withFileError(`create ${at(name)}`, createWriter(path, at(name))),
     rename: (from, to) => withFileError(`rename ${at(from)}`, move(from, to)),

@@ -50,7 +50,7 @@ export function diskDirectory(path: string): DiskDirectory {
     files: { ...portOnDisk(path, files), read: (name) => unlessHung(path, () => files.read(name)) },
     backups: {
       ...portOnDisk(path, backups),
-      list: () => unlessHung(path, () => backups.list()),
+      list: (isWanted) => unlessHung(path, () => backups.list(isWanted)),
       open: async (name) => portOnDisk(path, await onDisk(path, () => backups.open(name))),
       create: async (name) => portOnDisk(path, await onDisk(path, () => backups.create(name))),
     },

@@ -9,13 +9,14 @@
  */
 
 import { stat } from 'node:fs/promises'
-import { resolve as resolvePath } from 'node:path'
+import { join, resolve as resolvePath } from 'node:path'
 import { withRunningTimeout } from '../../base/async/timeout.ts'
 import type { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
 import { withFaults } from '../../drivers/fs/faulty-extents.ts'
 import { openExtentFiles } from '../../drivers/fs/extents.ts'
 import { createFiles } from '../../drivers/fs/files.ts'
+import { createFolder } from '../../drivers/fs/folder.ts'
 import { fileError, systemCode } from '../../model/disks/file-errors.ts'
 import { ioThreads } from '../../drivers/fs/thread-pool.ts'
 import { areIndexesIsolated, createThreadedLevelFactory } from '../../drivers/leveldb/thread/factory.ts'
@@ -24,6 +25,8 @@ import { headroomOf, reserveOf } from '../../model/disks/reserve.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { backupFolderName } from '../../server/backups/names.ts'
+import { backupRoomIn } from '../../server/backups/room.ts'
 import { absenceOf, awaitDisk } from '../../server/start/await-disk.ts'
 import { inspectDisk } from '../../server/start/inspect-disks.ts'
 import type { DiskFault, Host, OpenedDisks } from '../../storage/disks.ts'
@@ -154,8 +157,10 @@ async function openOne(
   }
   const { extents, inode, space } = await diskCall(env, diskFailMs, `open disk ${path}`, look())
   const kv = createThreadedLevelFactory(path, inode)
+  const backups = createFolder(join(path, backupFolderName))
+  const backupRoom = (): Promise<number> => diskCall(env, diskFailMs, `list ${path}`, backupRoomIn(backups))
   const engine = await openReopeningDisk(
-    { ...env, metrics: env.metrics.with({ path }), files: createFiles(path), extents, kv },
+    { ...env, metrics: env.metrics.with({ path }), files: createFiles(path), extents, kv, backupRoom },
     {
       path,
       nodeId: config.id,

@@ -13,11 +13,10 @@ import type { BackupSummary } from '../../sdk/api/admin-types.ts'
 import { readIdentity } from '../../storage/engine/recovery/identity-file.ts'
 import type { DiskDirectory } from '../directories.ts'
 import { type DiskEnv, DiskIo } from './disk-io.ts'
-import { backupFolderName, backupNameOf, type BackupPosition, newestFirst, positionOf } from './names.ts'
+import { backupFolderName, backupNameOf, type BackupPosition, newestFirst, partialName, positionOf } from './names.ts'
+import { leftOfReserve } from './room.ts'
 import { verifyBytes } from './verify.ts'
 
-/** One name, so that interrupted backups leave at most one file. */
-const partialName = 'partial.tmp'
 /** The file is synced and the free space is read again after this much, so no sync takes long. */
 const stepBytes = 8 * 1024 * 1024
 /** The default of a storage node's `--reserve`. */
@@ -32,10 +31,8 @@ export interface StoredBackup extends BackupPosition {
 }
 
 export interface DiskRoom {
-  /** The free space above what the storage node keeps from new data. */
+  /** The free space above the storage node's reserve and headroom. */
   readonly roomBytes: number
-  /** The part of what it keeps that is above its reserve. */
-  readonly headroomBytes: number
   readonly totalBytes: number
   readonly device: number
 }
@@ -76,7 +73,15 @@ export class BackupDisk {
     const { freeBytes, totalBytes, device } = await this.io.run(() => this.#directory.space())
     const reserveBytes = reserveOf(reserveBytesDefault, totalBytes)
     const headroomBytes = headroomOf(reserveBytes, totalBytes)
-    return { roomBytes: freeBytes - reserveBytes - headroomBytes, headroomBytes, totalBytes, device }
+    return { roomBytes: freeBytes - reserveBytes - headroomBytes, totalBytes, device }
+  }
+
+  /** The bytes that this kind of file may still take. Throws NO_SPACE if they are fewer than `neededBytes`. */
+  async checkRoom(kind: keyof typeof leftOfReserve, neededBytes = 1): Promise<number> {
+    const { freeBytes, totalBytes } = await this.io.run(() => this.#directory.space())
+    const roomBytes = freeBytes - reserveOf(reserveBytesDefault, totalBytes) * leftOfReserve[kind]
+    if (roomBytes < neededBytes) throw new StoreError('NO_SPACE', `disk ${this.path} is full: add disks`)
+    return roomBytes
   }
 
   /** Newest first. The files are not read. */
@@ -95,7 +100,7 @@ export class BackupDisk {
     throw new StoreError('CORRUPT', `read the backup: it was renamed from ${backupNameOf(summary)}`)
   }
 
-  /** Stores a backup of the cluster durably. Throws NO_SPACE before it would take the disk's reserve. */
+  /** Stores a backup of the cluster durably. Throws NO_SPACE before it would take the space of the journal and the index. */
   async store(clusterId: string, bytes: AsyncIterable<Uint8Array>): Promise<StoredBackup> {
     await this.checkCluster(clusterId)
     try {
@@ -131,9 +136,7 @@ export class BackupDisk {
       for await (const piece of bytes) {
         if (piece.length > allowedBytes) {
           await writer.sync()
-          const { roomBytes } = await this.room()
-          if (piece.length > roomBytes) throw new StoreError('NO_SPACE', `disk ${this.path} is full: add disks`)
-          allowedBytes = Math.min(roomBytes, stepBytes)
+          allowedBytes = Math.min(await this.checkRoom('backup', piece.length), stepBytes)
         }
         await writer.append(piece)
         allowedBytes -= piece.length

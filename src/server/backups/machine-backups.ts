@@ -20,10 +20,6 @@ interface Usable extends DiskRoom {
   readonly disk: BackupDisk
 }
 
-async function checkRoom(disk: BackupDisk): Promise<void> {
-  if ((await disk.room()).roomBytes <= 0) throw new StoreError('NO_SPACE', `disk ${disk.path} is full: add disks`)
-}
-
 /** Make one for each round, because it looks at the disks only once. */
 export class MachineBackups {
   /** Why disks were left out, by path. */
@@ -80,7 +76,7 @@ export class MachineBackups {
     for (const target of this.#usable) {
       let stored: StoredBackup | undefined
       await this.#try(target.disk, async () => {
-        await checkRoom(target.disk)
+        await target.disk.checkRoom('backup')
         await take(async (bytes) => {
           stored = await target.disk.store(this.#clusterId, bytes)
         })
@@ -99,7 +95,7 @@ export class MachineBackups {
       .sort((a, b) => Number(a.device === own) - Number(b.device === own))
     for (const target of others) {
       const copy = await this.#try(target.disk, async () => {
-        await checkRoom(target.disk)
+        await target.disk.checkRoom('backup')
         return target.disk.store(this.#clusterId, source.disk.io.read(source.name))
       })
       if (copy !== undefined) return true
@@ -107,10 +103,10 @@ export class MachineBackups {
     return false
   }
 
-  /** Deletes the surplus among the files that are older than `verified`. */
+  /** Deletes the surplus among the files that are older than `verified`. A full disk keeps no older backup. */
   prune(standings: Standings, verified: StoredBackup, firstInHold: BackupPosition | undefined): Promise<void> {
     const bytesMax = (disk: BackupDisk): number =>
-      (this.#usable.find((one) => one.disk === disk)?.totalBytes ?? 0) * filesystemShare
+      (this.#usable.find((one) => one.disk === disk && one.roomBytes > 0)?.totalBytes ?? 0) * filesystemShare
     return this.#remove(standings, { verified, firstInHold, bytesMax }, this.disks)
   }
 

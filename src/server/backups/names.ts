@@ -1,6 +1,8 @@
 /** The names of backups on a data disk. They order backups by cluster incarnation and Raft index, which no clock affects. */
 
 export const backupFolderName = 'meta-backups'
+/** One name, so that interrupted backups leave at most one file. */
+export const partialName = 'partial.tmp'
 
 export interface BackupPosition {
   readonly incarnation: number

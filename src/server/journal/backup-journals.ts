@@ -10,13 +10,12 @@ import type { Admin } from '../../sdk/api/admin-types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { DiskEnv } from '../backups/disk-io.ts'
 import type { StoredBackup } from '../backups/disk.ts'
+import { replayBytesMin } from '../backups/room.ts'
 import type { Standings } from '../backups/standing.ts'
 import { Journals, type JournalsOptions } from './journals.ts'
 import type { JournalFile, StoredJournal } from './stored.ts'
 import type { JournalWriter } from './writer.ts'
 
-/** A replay of this much takes seconds, so it is not worth a backup however small the state is. */
-const replayBytesMin = 16 * 1024 * 1024
 /** A journal that begins later gets a backup of its own. */
 const beginMs = 1000
 /** Both disks sync at about the same time, and share one report. */

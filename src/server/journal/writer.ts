@@ -2,7 +2,7 @@
  * Appends to one journal on one disk.
  *
  * Invariants: a file is never appended to after it was closed, so a torn end stays at an end. A file is synced before the
- * next one is created. Nothing is written into a directory that lacks the cluster's disk identity, or into its reserve.
+ * next one is created. Nothing is written into a directory that lacks the cluster's disk identity.
  */
 
 import { concatBytes, emptyBytes } from '../../base/bytes.ts'
@@ -15,7 +15,7 @@ import {
   journalKinds,
   journalMagic,
 } from '../../core/backup/journal-format.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError, type StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { FileWriter } from '../../ports/folder.ts'
 import type { BackupDisk } from '../backups/disk.ts'
@@ -116,11 +116,7 @@ export class JournalWriter {
     await this.close(false)
     this.#isFileDue = false
     await disk.checkCluster(clusterId)
-    // Deletes go on when a disk takes no new data, so the journal may use a part of the headroom.
-    const { roomBytes, headroomBytes } = await disk.room()
-    if (roomBytes + headroomBytes / 4 < fileBytesMax) {
-      throw new StoreError('NO_SPACE', `disk ${disk.path} is full: add disks`)
-    }
+    await disk.checkRoom('journal')
     const startIndex = this.end.index
     const writer = await disk.io.create(journalNameOf({ id, startIndex }))
     const file = { writer, frames: new FrameWriter(disk.sumInto, journalMagic), startIndex, bytes: 0 }

@@ -91,7 +91,8 @@ export class SimFolder {
       await this.#device.work('sync', host, label)
     }
     return {
-      list: async () => this.names.map((name) => ({ name, bytes: this.#file(name).bytes.length })),
+      list: async (isWanted = () => true) =>
+        this.names.filter(isWanted).map((name) => ({ name, bytes: this.#file(name).bytes.length })),
       open: async (name) => readerOf(this.#file(name)),
       create: async (name) => {
         const file = { bytes: new Uint8Array(0), syncedBytes: 0, starts: [] }

@@ -150,6 +150,7 @@ export class Disk implements DiskEngine {
       this.#arena.trim((bytes) => deps.extents.arena(bytes))
       parts.table.retryRefused()
       this.#identity.probed()
+      parts.space.refreshBackupRoom(deps.backupRoom)
       if (parts.space.stale) parts.space.refresh().catch(() => undefined)
       // Other programs may have used up free space since the last change.
       this.#compactor.schedule()

@@ -148,6 +148,7 @@ async function assembleWithIndex(
   const diskId = fromHex(identity.diskId)
   assert(diskId !== undefined, 'a disk id is hex')
   const space = new FilesystemSpace(deps.extents, deps.clock)
+  space.refreshBackupRoom(deps.backupRoom)
   await space.refresh()
   const { extentBytes, extentStepBytes, hasLowPreallocation, reserveBytes } = options
   const sizes = { extentBytes, extentStepBytes, hasLowPreallocation, reserveBytes, diskId }

@@ -41,6 +41,8 @@ export interface DiskDeps extends WithTasks {
   readonly entropy: Entropy
   readonly log: Log
   readonly metrics: Metrics
+  /** The free bytes that metadata backups and their journal need on this disk. Asked with every probe. */
+  readonly backupRoom?: () => Promise<number>
   /** I/Os that have not returned, including abandoned ones. The process cannot exit cleanly until they do. */
   readonly underWay?: Pick<ChurnSet<object>, 'add' | 'delete'>
 }

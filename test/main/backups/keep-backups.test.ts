@@ -269,18 +269,18 @@ describe('the automatic backups of a machine', () => {
     expect(all.map(storedOn)).to.deep.equal([[1, 2]])
   })
 
-  it('leaves the reserve of a full disk alone, and makes room only by deleting older backups', async () => {
+  it('leaves a third of the reserve free, and makes room only by deleting older backups', async () => {
     const all = disks('a')
     await machine.run(all)
     await machine.wake()
-    // The reserve of this filesystem is 200 MiB, and its headroom 125 MiB.
-    machine.space = { free: 325 * MiB, total: 10_000 * MiB }
+    // The reserve of this filesystem is 200 MiB.
+    machine.space = { free: 66 * MiB, total: 10_000 * MiB }
     await machine.wake()
     expect([machine.index, all.map(storedOn)]).to.deep.equal([2, [[2]]])
     machine.bytes = (index) => backupBytes(index, { bytes: 3 * MiB })
     machine.space = {
       get free() {
-        return 326 * MiB - (statSync(path('a', 'meta-backups', 'partial.tmp'), { throwIfNoEntry: false })?.size ?? 0)
+        return 68 * MiB - (statSync(path('a', 'meta-backups', 'partial.tmp'), { throwIfNoEntry: false })?.size ?? 0)
       },
       total: 10_000 * MiB,
     }

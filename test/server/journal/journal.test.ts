@@ -89,6 +89,30 @@ describe('the journal of a member', () => {
   )
 
   it(
+    'goes on with new backups on a disk that takes no puts, and alone when no backup fits (history rule 7)',
+    onMachine({}, async (machine, cluster) => {
+      const { device } = machine.disks[0]!
+      const reserveBytes = 0.02 * device.capacityBytes
+      const [first] = machine.names('.hfb')
+      await machine.stop()
+      machine.intervalMs = 2000
+      await machine.start()
+      device.fill(reserveBytes / 2)
+      await machine.put(3)
+      await cluster.sleep(10_000)
+      const [newest, ...others] = machine.names('.hfb')
+      assert.deepEqual([newest! > first!, others], [true, []])
+      await machine.assertCurrent()
+      await machine.stop()
+      device.fill(reserveBytes / 12)
+      machine.intervalMs = 3_600_000
+      await machine.start()
+      await machine.put(3)
+      await machine.assertCurrent()
+    }),
+  )
+
+  it(
     'keeps data that was deleted after its last synced entry, and only that (history rule 8)',
     onMachine({}, async (machine, cluster) => {
       await machine.put(2)

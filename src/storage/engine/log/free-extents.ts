@@ -88,19 +88,26 @@ export class FreeExtents {
 
   /** True if another extent fits without using the reserve. */
   get hasRoom(): boolean {
-    const { extentBytes, reserveBytes } = this.#options
-    const room = Math.min(this.#space.freeBytes - reserveBytes, this.#space.writableBytes)
+    const { extentBytes } = this.#options
+    const room = Math.min(this.#roomFor('chunk'), this.#space.writableBytes)
     return room >= extentBytes || this.#free.some(({ size }) => size >= extentBytes)
+  }
+
+  /** Extents for new chunks also leave the room for backups, which cannot use preallocated space. */
+  #roomFor(purpose: Purpose): number {
+    const { freeBytes, backupRoomBytes } = this.#space
+    return freeBytes - this.#options.reserveBytes * keptOfReserve[purpose] - (purpose === 'chunk' ? backupRoomBytes : 0)
   }
 
   get hasSpare(): boolean {
     return this.#free.length > (this.#isShort ? 0 : freeWhenIdle)
   }
 
-  /** True if most of the reserve is in free files, where the index cannot use it. */
+  /** True if most of the reserve is in free files, where the index and backups cannot use it. */
   get #isShort(): boolean {
-    const { freeBytes } = this.#space
-    return freeBytes < this.#options.reserveBytes / 2 && freeBytes + this.bytes > this.#options.reserveBytes
+    const { freeBytes, backupRoomBytes } = this.#space
+    const { reserveBytes } = this.#options
+    return freeBytes - backupRoomBytes < reserveBytes / 2 && freeBytes + this.bytes > reserveBytes
   }
 
   /** Prevents reuse of sequence numbers up to `sequence`. */
@@ -193,7 +200,7 @@ export class FreeExtents {
     if (this.#space.stale) await this.#space.refresh()
     const { reserveBytes } = this.#options
     const extentBytes = nextExtentBytes(this.#options, this.#usedBytes)
-    const room = this.#space.freeBytes - reserveBytes * keptOfReserve[purpose]
+    const room = this.#roomFor(purpose)
     const tight = purpose === 'note' && room - reserveBytes < extentBytes
     const wanted = tight ? Math.min(urgentBytes, extentBytes) : extentBytes
     const most = purpose === 'note' ? this.#space.writableBytes : Math.min(room, this.#space.writableBytes)

@@ -15,6 +15,9 @@ export class FilesystemSpace {
   readonly #clock: Clock
   /** Free space that a meta node on the same filesystem needs. It counts as used. */
   metaReserveBytes = 0
+  /** Free space that new chunks leave for metadata backups. Writes that free space may borrow it. */
+  backupRoomBytes = 0
+  #isAskingBackups = false
   #free = 0
   #ballast = 0
   #total = 0
@@ -46,6 +49,17 @@ export class FilesystemSpace {
 
   get staleForReport(): boolean {
     return this.#clock.monotonicMs() - this.#seenMs > reportMs
+  }
+
+  /** Updates `backupRoomBytes` in the background. After a failure, the last figure stays. */
+  refreshBackupRoom(ask: (() => Promise<number>) | undefined): void {
+    if (ask === undefined || this.#isAskingBackups) return
+    this.#isAskingBackups = true
+    const end = (bytes: number): void => {
+      this.backupRoomBytes = bytes
+      this.#isAskingBackups = false
+    }
+    ask().then(end, () => end(this.backupRoomBytes))
   }
 
   /** Concurrent callers share one query. */

@@ -32,7 +32,7 @@ export class WriteBudget {
   readonly #waitMs: number
   readonly #parts: BudgetParts
   readonly #reserveBytes: number
-  readonly #headroomBytes: number
+  readonly #fixedHeadroomBytes: number
   /** Ordinary puts wait in order, so that small ones cannot starve a large one. */
   readonly #turn = new Semaphore(1)
   #waiting = 0
@@ -44,7 +44,11 @@ export class WriteBudget {
     this.#waitMs = spaceWaitMs
     this.#parts = parts
     this.#reserveBytes = reserveBytes
-    this.#headroomBytes = headroomBytes
+    this.#fixedHeadroomBytes = headroomBytes
+  }
+
+  get #headroomBytes(): number {
+    return this.#fixedHeadroomBytes + this.#parts.space.backupRoomBytes
   }
 
   /** Free bytes of the filesystem, the free extent files and the active extent. */

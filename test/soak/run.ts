@@ -148,8 +148,9 @@ export class Soak {
     const endMs = Date.now() + runMs
     let nextMs = Date.now() + faultEveryMs
     for (const kind of faultOrder(kinds, this.#random.fork('faults'))) {
+      // On a slow host, the roll alone outlasts a short run.
       if (openingFaults.includes(kind)) nextMs = Math.min(nextMs, Date.now() + calmMs)
-      if (nextMs + calmMs > endMs) break
+      else if (nextMs + calmMs > endMs) break
       await wait(nextMs - Date.now())
       const leader = (await sites.untilHealthy()).meta.find(({ role }) => role === 'leader')?.address ?? ''
       const victim = victimOf(kind, sites, leader, spared, random)

@@ -22,6 +22,7 @@ import { enrollmentEnv } from '../enrollment/compose.ts'
 import { reviveSignal } from '../local/cluster-file.ts'
 import { followLinks } from '../node/disks/disk-paths.ts'
 import { makeDirectory } from '../process/directories.ts'
+import { becomeOwner } from '../process/owner.ts'
 import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
 import type { RunNodes } from './archive-restore/command.ts'
@@ -182,7 +183,6 @@ async function run(start: Start): Promise<void> {
   const dir = await followLinks(directoryOf(values))
   if (isRootInUnit(dir)) {
     start.warn(`this server runs as the user holdfast, who owns ${dir}: add --systemd to leave it running`)
-    const { becomeOwner } = await import('./setup/restore.ts')
     becomeOwner(`${dir}/server.json`)
   }
   await lockDirectory(dir)

@@ -7,12 +7,12 @@ import { notDone } from '../../../core/releases/plan.ts'
 import { checkReleaseName, releaseProblem } from '../../../model/releases/release.ts'
 import { chooseRelease } from '../../../server/releases/files.ts'
 import { installedDirectory } from '../../discovery/candidates.ts'
+import { becomeOwner } from '../../process/owner.ts'
 import { hasReleaseTrees, installedReleases, releaseFiles } from './installed.ts'
 
-function ownerOf(dir: string): { readonly uid: number; readonly gid: number } {
+function checkHasServer(dir: string): void {
   try {
     statSync(join(dir, 'security'))
-    return statSync(dir)
   } catch (error) {
     const { message } = ioError('find a server in', dir, error)
     throw notDone(`${message}: use sudo, or run "holdfast upgrade --use RELEASE --dir DIR" with its data directory`)
@@ -28,16 +28,13 @@ export async function useRelease(
   if (!hasReleaseTrees)
     throw notDone('only the package keeps several releases: install the one that you want, and restart the server')
   const dir = given ?? installedDirectory('/etc')
-  const { uid, gid } = ownerOf(dir)
+  checkHasServer(dir)
   const installed = installedReleases()
   const problem =
     releaseProblem(installed, release, 0) ?? releaseProblem(installed, release, await clusterVersionAt(dir))
   if (problem !== undefined)
     throw notDone(`${problem}: this machine has ${installed.map(({ name }) => name).join(', ')}`)
   // The server must be able to read the file, and root must follow no link that the server's user has made.
-  if (process.getuid?.() === 0) {
-    process.setgid?.(gid)
-    process.setuid?.(uid)
-  }
+  becomeOwner(dir)
   await chooseRelease(releaseFiles(dir), release)
 }

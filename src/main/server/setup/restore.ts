@@ -1,7 +1,7 @@
 /** `holdfast server --restore`: makes this machine the only member of its cluster. The decisions are in server/restore. */
 
 import { randomBytes } from 'node:crypto'
-import { existsSync, statSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { plural, showSeconds, showTime } from '../../../cli/format.ts'
@@ -28,6 +28,7 @@ import { enrollmentEnv } from '../../enrollment/compose.ts'
 import { readAuthorityOffline } from '../../enrollment/stored-authority.ts'
 import { dataDirectory } from '../../node/directories.ts'
 import { makeDirectory } from '../../process/directories.ts'
+import { becomeOwner } from '../../process/owner.ts'
 import { typedCommand } from '../../process/typed-command.ts'
 import type { Start } from '../../service/command.ts'
 import { Supervisor } from '../../supervisor/supervisor.ts'
@@ -48,14 +49,6 @@ interface Restore {
   readonly checked: CheckedStart
   readonly masterKeys: readonly Uint8Array[]
   readonly layoutOf: (own: MachineRecord | undefined) => Promise<Layout>
-}
-
-/** After `sudo`, the server's own user could not read the new files. */
-export function becomeOwner(path: string): void {
-  const { uid = 0, gid = 0 } = statSync(path, { throwIfNoEntry: false }) ?? {}
-  if (uid === 0 || process.geteuid?.() !== 0) return
-  process.setgid?.(gid)
-  process.setuid?.(uid)
 }
 
 function checkMasterKey(masterKeys: readonly Uint8Array[], access: AccessRecord): void {

@@ -5,7 +5,9 @@
  * and write, and for the kernel.
  */
 
+import { isLoopbackHost } from '../../model/address.ts'
 import { enrollmentLimits } from '../../model/enrollment/machines.ts'
+import type { ServerState } from './state-file.ts'
 
 export interface Count {
   readonly count: number
@@ -23,6 +25,22 @@ export interface MachineSize {
   readonly cores: number
   readonly memoryBytes: number
   readonly disks: number
+}
+
+interface ForcedCounts {
+  readonly gateway?: Count | undefined
+  readonly storage?: Count | undefined
+}
+
+/** Undefined: the option was not given. */
+interface CountFlags {
+  readonly single: boolean
+  readonly gatewayWorkers: number | undefined
+  readonly storageProcesses: number | undefined
+  readonly listen: string | undefined
+  readonly advertise: string | undefined
+  readonly port: number | undefined
+  readonly saved: ServerState['options']
 }
 
 /** Three such gateways can already send more requests than the leader answers. */
@@ -47,10 +65,27 @@ function storageShare(size: MachineSize): Count {
   return { count: 3, reason: `${byCores.reason}; a third for erasure coding` }
 }
 
-export function chooseCounts(
-  size: MachineSize,
-  forced: { readonly gateway?: Count | undefined; readonly storage?: Count | undefined } = {},
-): ProcessCounts {
+function setBy(option: string, count: number | undefined): Count | undefined {
+  return count === undefined ? undefined : { count, reason: `set by --${option}` }
+}
+
+/** Servers that share a host may have adjacent ports, and a further storage process would take that of the next one. */
+function onSharedHost({ saved, port, advertise, listen }: CountFlags): Count | undefined {
+  if (saved['storage-processes'] !== undefined) return undefined
+  if (port === undefined && !isLoopbackHost(advertise ?? listen ?? '')) return undefined
+  return { count: 1, reason: 'with --port or on loopback, only --storage-processes takes further ports' }
+}
+
+/** `workersInFile` comes from the file of `--s3-config`. */
+export function forcedCounts(flags: CountFlags, workersInFile: number | undefined): ForcedCounts {
+  const single = setBy('single', flags.single ? 1 : undefined)
+  return {
+    gateway: setBy('gateway-workers', flags.gatewayWorkers) ?? setBy('s3-config', workersInFile) ?? single,
+    storage: setBy('storage-processes', flags.storageProcesses) ?? single ?? onSharedHost(flags),
+  }
+}
+
+export function chooseCounts(size: MachineSize, forced: ForcedCounts = {}): ProcessCounts {
   const storage = forced.storage ?? storageShare(size)
   const disks = Math.max(1, size.disks)
   return {

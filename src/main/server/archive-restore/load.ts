@@ -25,7 +25,8 @@ import type { CheckedStart } from '../checks/start.ts'
 import { metaDirectory } from '../child-arguments.ts'
 import { MetaMember } from '../meta-member.ts'
 import { joinOwnCluster } from '../setup/first-member.ts'
-import { addUsers, inEmptyDirectory, newAuthority } from '../setup/init.ts'
+import { addUsers } from '../../../server/start/init.ts'
+import { inEmptyDirectory, newAuthority } from '../setup/init.ts'
 import { type Setup, setupOf } from '../setup/join.ts'
 
 /** The name of the read-only archive from which the cluster refills. */

@@ -6,14 +6,12 @@
 
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { quote } from '../../../model/names.ts'
+import { checkOnlyOwnEntries } from '../../../server/start/init.ts'
 import { firstWriteProblem, refusal } from '../../../server/start/inspect-disks.ts'
 import { serviceUser } from '../../discovery/candidates.ts'
 import { diskPaths } from '../../node/disks/disk-paths.ts'
 import type { ServerSettings } from '../settings.ts'
-import { stateFileNames } from '../../../server/start/saved-state.ts'
-
-const namedMax = 3
+import { type SavedState, stateFileNames } from '../../../server/start/saved-state.ts'
 
 /** Throws USAGE unless this user can make `path` a directory on a mounted filesystem, and write to it. */
 export async function checkUsable(what: string, path: string): Promise<void> {
@@ -35,15 +33,8 @@ export function checkNotMinio(dir: string): void {
   throw refusal(`${dir} holds MinIO's data, which Holdfast cannot read and has not changed: ${advice}`)
 }
 
-/** Throws USAGE if the data directory holds anything but the disks and the names that `isOwn` accepts. */
-export function checkEmpty({ dir, disks, start }: ServerSettings, isOwn: (name: string) => boolean): void {
-  const isDisk = (name: string): boolean => disks.some((disk) => `${disk}/`.startsWith(`${join(dir, name)}/`))
-  const names = existsSync(dir) ? readdirSync(dir).sort() : []
-  const foreign = names.filter((name) => name !== 'lost+found' && !isDisk(name) && !isOwn(name))
-  if (foreign.length === 0) return
-  const more = foreign.length > namedMax ? ` and ${foreign.length - namedMax} more` : ''
-  const named = foreign.slice(0, namedMax).map(quote).join(', ')
-  throw refusal(
-    `--${start === 'restore' ? 'from' : 'init'} needs an empty data directory, but ${dir} holds ${named}${more}: give another --data`,
-  )
+/** Throws USAGE unless the data directory is empty, or holds an interrupted attempt of this kind. */
+export function checkUnusedDirectory(state: SavedState, settings: ServerSettings, kind: 'init' | 'archive'): void {
+  const { dir } = settings
+  checkOnlyOwnEntries(settings, existsSync(dir) ? readdirSync(dir) : [], state.current.unfinished === kind)
 }

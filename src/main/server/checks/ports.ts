@@ -4,9 +4,10 @@ import { connect, createServer, type Server } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { peerTimeout } from '../../../drivers/system/clock.ts'
 import type { Timer } from '../../../ports/clock.ts'
-import { addressOf, adminPortOffset } from '../../../model/address.ts'
+import { addressOf } from '../../../model/address.ts'
 import { storagePortOffset } from '../../../model/enrollment/machines.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { neededPorts, withAdmin } from '../../../server/start/port-numbers.ts'
 import type { Addresses } from '../addresses.ts'
 
 const pollMs = 100
@@ -42,10 +43,6 @@ async function listenBy(endMs: number, host: string, port: number): Promise<Serv
   }
 }
 
-function withAdmin(port: number): number[] {
-  return [port, port + adminPortOffset]
-}
-
 /** How many storage nodes have free ports, up to `wanted`. `checkPorts` reports a problem with those of the first. */
 export async function freeStoragePorts({ nodeListen, port, s3Port }: Addresses, wanted: number): Promise<number> {
   for (let at = 1; at < wanted; at++) {
@@ -61,17 +58,14 @@ export async function freeStoragePorts({ nodeListen, port, s3Port }: Addresses, 
 
 /** Throws PORT_IN_USE if a port stays taken for `waitMs`, or USAGE. `meta: false` leaves out the meta node's ports. */
 export async function checkPorts(
-  { nodeListen, webListen, port, s3Port, consolePort }: Addresses,
+  addresses: Addresses,
   { meta, storage, waitMs }: { readonly meta: boolean; readonly storage: number; readonly waitMs: number },
 ): Promise<void> {
-  const storagePorts = Array.from({ length: Math.max(1, storage) }, (_, at) => port + storagePortOffset + at)
-  const nodePorts = [port, ...storagePorts].flatMap(withAdmin)
-  if (withAdmin(s3Port).some((one) => [...nodePorts, consolePort].includes(one))) {
-    throw new StoreError('USAGE', `--s3-port ${s3Port} is another port of this machine: choose a different one`)
-  }
+  const { nodeListen, webListen } = addresses
+  const { nodes, web } = neededPorts(addresses, { meta, storage })
   const endMs = performance.now() + waitMs
-  for (const one of nodePorts.slice(meta ? 0 : 2)) await close(await listenBy(endMs, nodeListen, one))
-  for (const one of [...withAdmin(s3Port), consolePort]) await close(await listenBy(endMs, webListen, one))
+  for (const one of nodes) await close(await listenBy(endMs, nodeListen, one))
+  for (const one of web) await close(await listenBy(endMs, webListen, one))
 }
 
 /** Throws UNAVAILABLE unless the advertised address leads to this machine. For a machine that joins, the leader checks. */

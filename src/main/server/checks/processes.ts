@@ -4,11 +4,10 @@ import { coresVariable } from '../../../config/environment.ts'
 import { loadConfig } from '../../../config/load.ts'
 import { s3Options } from '../../../config/options/services.ts'
 import { usableResources } from '../../../drivers/system/resources.ts'
-import { isLoopbackHost } from '../../../model/address.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { gatewayWorkersMax } from '../../../model/gateways/gateways.ts'
 import { quote } from '../../../model/names.ts'
-import { chooseCounts, type Count, type ProcessCounts } from '../../../server/start/process-counts.ts'
+import { chooseCounts, forcedCounts, type ProcessCounts } from '../../../server/start/process-counts.ts'
 import type { Layout } from '../child-arguments.ts'
 import { processCountOf, type ServerSettings } from '../settings.ts'
 import { freeStoragePorts } from './ports.ts'
@@ -25,29 +24,11 @@ function workersInFile(file: string | undefined): number | undefined {
   return values.places['workers'] === undefined ? undefined : processCountOf(values, 'workers', gatewayWorkersMax)
 }
 
-function setBy(option: string, count: number | undefined): Count | undefined {
-  return count === undefined ? undefined : { count, reason: `set by --${option}` }
-}
-
-/** Servers that share a host may have adjacent ports, and a further storage process would take that of the next one. */
-function onSharedHost({ saved, port, advertise, listen }: ServerSettings): Count | undefined {
-  if (saved['storage-processes'] !== undefined) return undefined
-  if (port === undefined && !isLoopbackHost(advertise ?? listen ?? '')) return undefined
-  return { count: 1, reason: 'with --port or on loopback, only --storage-processes takes further ports' }
-}
-
 /** Throws USAGE. */
 export function countsOf(settings: ServerSettings, environment: NodeJS.ProcessEnv): ProcessCounts {
   const { cores, memoryBytes } = usableResources()
-  const single = setBy('single', settings.single ? 1 : undefined)
-  const inFile = setBy('s3-config', workersInFile(settings.s3Config))
-  return chooseCounts(
-    { cores: givenCores(environment) ?? cores, memoryBytes, disks: settings.disks.length },
-    {
-      gateway: setBy('gateway-workers', settings.gatewayWorkers) ?? inFile ?? single,
-      storage: setBy('storage-processes', settings.storageProcesses) ?? single ?? onSharedHost(settings),
-    },
-  )
+  const forced = forcedCounts(settings, workersInFile(settings.s3Config))
+  return chooseCounts({ cores: givenCores(environment) ?? cores, memoryBytes, disks: settings.disks.length }, forced)
 }
 
 /** For a new machine. A port that only the server's own choice needs must not stop the start. */

@@ -14,10 +14,10 @@ import type { ConfigValues } from '../../../config/values.ts'
 import { hashOfCertificate } from '../../../drivers/tls/issue.ts'
 import { parseCertificates, readPem } from '../../../drivers/tls/pem.ts'
 import { parseToken } from '../../../model/enrollment/token.ts'
-import { StoreError } from '../../../model/errors.ts'
 import { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import { type Action, actionOf, checkTokenCluster, checkUnchanged } from '../../../server/start/action.ts'
 import { type Disk, type DisksEnv, inspectDisks } from '../../../server/start/inspect-disks.ts'
+import { keptStorageNodes, planStart, portWaitMs } from '../../../server/start/plan.ts'
 import type { ProcessCounts } from '../../../server/start/process-counts.ts'
 import type { SavedState } from '../../../server/start/saved-state.ts'
 import { readToken } from '../../enrollment/token-file.ts'
@@ -57,9 +57,6 @@ export interface CheckedStart {
   readonly warnings: readonly string[]
 }
 
-/** The children of a killed supervisor need up to this long to end. */
-const orphansMs = 13_000
-
 /** Takes the secrets and this command's own options out of the environment, which its children inherit. */
 export function takeEnvironment(): NodeJS.ProcessEnv {
   const environment = { ...process.env }
@@ -78,16 +75,6 @@ async function checkChildSettings({ certificate, metricsTokenFile }: ServerSetti
     ;(await watchWebCertificate(certificate, () => undefined)).close()
   }
   return warnings
-}
-
-/** How long the ports may stay taken. Throws USAGE for a directory of `holdfast up`. */
-function portWaitMs(dir: string, state: SavedState): number {
-  const file = lastClusterFile(dir)
-  if (file !== undefined && file.machine === undefined && !state.exists) {
-    throw new StoreError('USAGE', `${dir} holds a cluster of "holdfast up": start it with that, or give another --data`)
-  }
-  const wasKilled = (file === undefined ? state.exists : file.pid !== 0) || state.current.unfinished !== undefined
-  return wasKilled ? orphansMs : 0
 }
 
 /** Throws WRONG_CLUSTER if a machine that has joined is given a token of another cluster. */
@@ -115,7 +102,7 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
   const state = await openSavedState(dir)
   const hasToken = Boolean(environment[tokenVariable])
   const given = serverSettings(values, state.current.options, hasToken)
-  const waitMs = portWaitMs(dir, state)
+  const waitMs = portWaitMs(dir, state, lastClusterFile(dir))
   const joined = await openEnrollment(given, state, environment)
   const disksEnv = await createDisksEnv()
   const settings =
@@ -125,19 +112,19 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
   const action = actionOf(settings, state, joined !== undefined)
   const presets = readPresets(environment, action === 'init')
   if (joined !== undefined && !state.exists) state.assume({ disks: disksOfLastRun(dir) })
-  // A directory with metadata belongs to a cluster, even if this command takes it over only now.
-  const isNew = joined === undefined && action !== 'restore' && !existsSync(metaDirectory(dir))
+  const { isNew, isFirstMember, isUnplaced, takesOver } = planStart(action, {
+    hasJoined: joined !== undefined,
+    hasMetadata: existsSync(metaDirectory(dir)),
+    isFromArchive: values.byName['from'] !== undefined,
+  })
   const startFile =
     settings.applyFile === undefined ? undefined : readStartFile(settings.applyFile, environment, isNew, warnings)
-  const isFirstMember = action === 'init' || action === 'restore'
   const token = action === 'join' ? readToken(settings.tokenFile, environment) : undefined
   const masterKeys = isFirstMember ? readMasterKeys(settings.masterKeyFile, environment) : []
   if (joined !== undefined) {
     await checkSameCluster(settings, environment)
     checkUnchanged(settings, joined.assignment, state)
   }
-  // Only the restored metadata says where such a machine was, so nothing may listen yet (setup/restore-layout.ts).
-  const isUnplaced = joined === undefined && action === 'restore' && values.byName['from'] === undefined
   const kept = joined && (await keepPlace(settings, values, joined.assignment, state.current.addresses))
   const { place, settings: placed } = kept ?? {
     settings,
@@ -146,12 +133,10 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
   const complete = withMinioUrls(placed, environment, warnings)
   const layout = { settings: complete, addresses: addressesOf(complete, place) }
   const disks = await inspectDisks(disksEnv, settings)
-  // The meta node that a machine takes over may have to answer the join, so it can still be running.
-  const takesOver = action === 'join' && existsSync(metaDirectory(dir))
-  const owners = new Set(disks.flatMap((disk) => (disk.state === 'used' ? disk.nodeId : [])))
-  const getsNodes = action !== 'restart' && owners.size === 0
+  const keptNodes = keptStorageNodes(action, disks, joined?.assignment.storageIds)
+  const getsNodes = keptNodes === undefined
   const counts = getsNodes && !isUnplaced ? await withinFreePorts(wanted, layout) : wanted
-  const storage = getsNodes ? counts.storage.count : (joined?.assignment.storageIds.length ?? owners.size)
+  const storage = keptNodes ?? counts.storage.count
   if (!isUnplaced) await checkPorts(layout.addresses, { meta: !takesOver, storage, waitMs })
   const isMoving = joined !== undefined && joined.assignment.host !== place.host
   if (isMoving || (isFirstMember && !isUnplaced)) await checkReachable(layout.addresses)

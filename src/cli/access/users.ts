@@ -188,7 +188,7 @@ async function addWithRights(
   if (added === undefined) return run.result({ name }, `added user ${name} without a key${rights}`)
   if (folder === undefined) return showNewKey(run, added, key, rights)
   if (folder.endpoint.includes('//127.0.0.1:')) {
-    const advice = 'run "holdfast address set --name NAME", and put that name into the file env'
+    const advice = 'run "holdfast address set --url URL" with the URL that they use, and put it into the file env'
     warn(run.surroundings, `only this machine reaches ${folder.endpoint}. For other clients, ${advice}`)
   }
   const { save: directory = '' } = flags

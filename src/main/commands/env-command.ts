@@ -1,10 +1,12 @@
 /** `holdfast env`: prints the variables that point an S3 client at the cluster in a directory. It calls no node. */
 
+import { existsSync } from 'node:fs'
 import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
 import { examples } from '../../cli/format.ts'
 import { quoted } from '../../drills/schedule.ts'
 import { StoreError } from '../../model/errors.ts'
+import { remoteEndpoint } from '../../server/endpoint/remote.ts'
 import { clusterDirDefault, clusterFilePath, readClusterFile } from '../local/cluster-file.ts'
 import { directorySecurity } from '../local/security-files.ts'
 import { clientDirectory } from '../discovery/machine-server.ts'
@@ -17,6 +19,8 @@ interface EnvFlags {
 
 /** The gateway accepts every region, but most clients refuse to sign without one. */
 const region = 'us-east-1'
+/** Docker and Podman create these files. */
+const containerMarks = ['/.dockerenv', '/run/.containerenv']
 
 async function clientVariables(dir: string, isLocal = false, isRemote = false): Promise<Record<string, string>> {
   const { s3, security, public: published } = readClusterFile(dir) ?? {}
@@ -28,10 +32,12 @@ async function clientVariables(dir: string, isLocal = false, isRemote = false): 
   }
   const { openSavedState } = await import('../server/state-files.ts')
   const { servesInstalled } = await import('../certs/install.ts')
-  const endpoint = (!isLocal && (isRemote ? published?.linkUrl : published?.url)) || s3.endpoint
+  const state = (await openSavedState(dir)).current
+  const recorded = (!isLocal && (isRemote ? published?.linkUrl : published?.url)) || s3.endpoint
+  const isInContainer = containerMarks.some((path) => existsSync(path))
+  const endpoint = isRemote && !published?.url ? remoteEndpoint(recorded, state, isInContainer) : recorded
   // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
-  const hasOwnCertificate =
-    (await openSavedState(dir)).current.options['tls-cert'] !== undefined || (await servesInstalled(dir, endpoint))
+  const hasOwnCertificate = state.options['tls-cert'] !== undefined || (await servesInstalled(dir, endpoint))
   const needsCa = [endpoint, s3.endpoint].every((url) => url.startsWith('https:')) && !hasOwnCertificate
   const ca = needsCa && security !== undefined ? directorySecurity(dir, security).ca : undefined
   const isBundled = ca !== undefined && !isLocal && published?.mayBeProxy === true

@@ -42,8 +42,8 @@ requires(...debianNeeds).describe('a first start under systemd', () => {
     expect(await machine.run('ls /srv/fast*/holdfast/disk')).to.include('extent-')
   })
 
-  it('warns of a loopback endpoint, and saves the name once it has one', async () => {
-    expect(await machine.run('holdfast user add early --save early 2>&1')).to.include('only this machine reaches')
+  it("saves the machine's address, and the name once it has one", async () => {
+    expect(await machine.run('holdfast user add early --save early 2>&1')).to.include('https://10.0.0.1:7480')
     await machine.run('holdfast address set --name s3.example.com; holdfast user add app --bucket kept --save app')
     expect(await machine.run('cat app/env')).to.include('https://s3.example.com:7480')
     expect((await machine.attempt('. app/env')).output).to.include('read env with bash')

@@ -6,7 +6,7 @@ import { codeOnly, readSources } from '../../tools/tidy/source.ts'
 /** Files and folders of `src`, by the reason why their loops are no tasks. */
 const exempt: Readonly<Record<string, string>> = {
   'It runs in a command, a page or the simulator, whose user sees the result.': `cli/ drills/ sim/ web/ main/drill/ main/local/
-    main/server/systemd/start-unit.ts`,
+    main/server/systemd/start-unit.ts server/disks/unopened.ts`,
   'It is a timer for other code.': `
     base/async/ drivers/system/clock.ts drivers/system/shared-timer.ts sdk/call/`,
   'It belongs to one call or connection, whose caller gets the error.': `

@@ -10,6 +10,8 @@ import { type ClusterFile, clusterFilePath } from '../local/cluster-file.ts'
 import { typedCommand } from '../process/typed-command.ts'
 import type { Layout } from './child-arguments.ts'
 
+export const readyWords = 'holdfast is ready'
+
 export interface ReadyFacts {
   readonly cluster: ClusterFile
   readonly counts: ProcessCounts
@@ -55,7 +57,7 @@ export function readyText(layout: Layout, facts: ReadyFacts): string {
   const { cluster, replicas = copiesDefault } = facts
   const { dir, disks } = layout.settings
   const { s3, security } = cluster
-  const head = `holdfast is ready: machine ${cluster.machine} with ${plural(disks.length, 'disk')}, data in ${dir}`
+  const head = `${readyWords}: machine ${cluster.machine} with ${plural(disks.length, 'disk')}, data in ${dir}`
   if (s3 === undefined) return [head, ...processLines(layout, facts)].join('\n')
   const hasKeys = s3.accessKeyId !== ''
   const rows = [

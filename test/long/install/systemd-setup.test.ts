@@ -13,7 +13,7 @@ requires(...siteRequirements()).describe('holdfast server --systemd', () => {
   let site: Site
 
   before(async () => {
-    site = await Site.start(2, () => ['/disks/a', '/disks/b'])
+    site = await Site.start(3, () => ['/disks/a', '/disks/b'])
   })
   after(() => site.stop())
 
@@ -62,6 +62,23 @@ requires(...siteRequirements()).describe('holdfast server --systemd', () => {
     await site.untilProbe('readyz', ['10.0.0.1:8480'])
   })
 
+  it('names a disk that did not open, also without a restart', async () => {
+    // The checks before the start read only the identity of a disk.
+    await run(
+      `sudo systemctl stop holdfast-server; sudo find /disks/b -mindepth 1 ! -name 'identity*' -exec chown root {} + -exec chmod go= {} +`,
+    )
+    const named = /The disk \/disks\/b is not open: .*permission denied.*\n.*holdfast disk replace/i
+    expect(await run(server))
+      .to.match(named)
+      .and.include('cannot use 1 disk')
+      .and.not.include('is ready')
+    expect(await run(server))
+      .to.match(named)
+      .and.include('was not restarted')
+    await run('sudo chown -R holdfast /disks/b')
+    await site.until('the disk is open', async () => (await run(`${server} --json`)).includes('"unopenedDisks":[]'))
+  })
+
   it('keeps an edited unit', async () => {
     const unit = '/etc/systemd/system/holdfast-server.service'
     expect(await run(`echo '# mine' | sudo tee -a ${unit}; ${server} 2>&1`)).to.include('has local changes')
@@ -79,6 +96,21 @@ requires(...siteRequirements()).describe('holdfast server --systemd', () => {
     await fails(`sudo touch /disks/b/notes; ${adopt}`, /holds "notes"/, 2)
     await run(`sudo rm /disks/b/notes; ${adopt}`, 2)
     expect(await run('sudo holdfast cat kept/a', 2)).to.equal('hello\n')
+  })
+
+  it('gives a client on another machine the address of a single server', async () => {
+    const use = (name: string): Promise<string> =>
+      site.own.run(`scp -r 10.0.0.3:${name} .; . ${name}/env; aws --endpoint-url "$AWS_ENDPOINT_URL" s3 ls s3://photos`)
+    const add = (name: string): Promise<string> =>
+      run(`sudo holdfast user add ${name} --bucket photos --save ${name} 2>&1`, 3)
+    // The machine's root is an overlay of the host's, which may be a container.
+    await run(`sudo rm -f /.dockerenv; ${init} --single`, 3)
+    expect(await add('app')).to.include('https://10.0.0.3:7480')
+    await use('app')
+    await run('sudo touch /.dockerenv', 3)
+    expect(await add('boxed')).to.match(/only this machine reaches.*address set --url/)
+    await run('sudo holdfast address set --url https://10.0.0.3:7480; sed -i s/127.0.0.1/10.0.0.3/ boxed/env', 3)
+    await use('boxed')
   })
 
   it('does not pretend that a machine of another cluster has joined', async () => {

@@ -29,6 +29,7 @@ import { lastClusterFile } from '../checks/saved-settings.ts'
 import { checkSameCluster } from '../checks/start.ts'
 import { checkRestoreFlags, directoryOf, type ServerSettings, serverSettings } from '../settings.ts'
 import { openSavedState } from '../state-files.ts'
+import { withDiskReport } from './disk-report.ts'
 import { nextSteps } from './next-steps.ts'
 import { entriesOf, giveTo, planOwnership } from './ownership.ts'
 import { checkSandbox, link, needsLink } from './paths.ts'
@@ -174,7 +175,7 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   })
   for (const [name, value] of Object.entries(state.current.options))
     if (!(name in settings.saved)) start.warn(`this command resets --${name}, which was ${String(value)}`)
-  const { json, text } =
+  const ready =
     (await keepRunning(setup, request)) ??
     (await startUnit(request, uid, { say, stopped: start.stopped }).catch(async (error: unknown) => {
       if (!isStoreError(error) || error.code !== 'LOCKED')
@@ -186,5 +187,6 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
     const members = cluster?.meta.map(({ address }) => address).join(', ')
     start.warn(`--join has joined nothing: this machine already belongs to the cluster of ${members}`)
   }
+  const { json, text } = await withDiskReport(ready, dir, cluster)
   start.ready(json, `${text}\n${nextSteps(settings, cluster, surroundings.stdout.isTTY === true)}`)
 }

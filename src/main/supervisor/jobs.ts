@@ -15,6 +15,12 @@ const pollMs = 30_000
 /** For a cluster that answers without waiting, because it has no leader. */
 const listBackoff = { firstMs: 250, maxMs: 15_000 }
 
+/**
+ * A point passes through many buffers of one block. glibc kept up to 150 MiB of them until the next point. It returns
+ * those above this size at once, for about 1 ms of CPU per MiB.
+ */
+const archiverDefaults = { MALLOC_MMAP_THRESHOLD_: String(48 * 1024) }
+
 /** The words after `holdfast`. */
 type Arguments = () => readonly string[]
 
@@ -36,6 +42,7 @@ export interface ArchiverSource {
 function keeperOf(
   supervisor: Supervisor,
   id: string,
+  defaults: Readonly<Record<string, string>> = {},
 ): (args: Arguments | undefined, variant?: string) => Promise<void> {
   let running: { readonly child: Child; readonly variant: string } | undefined
   return async (args, variant = '') => {
@@ -43,7 +50,7 @@ function keeperOf(
     if (running !== undefined) await supervisor.stop(running.child)
     running = undefined
     // A dead child is always restarted, because a stopped job shows only as a growing lag.
-    const spec = { id, kind: 'replicator', title: `the ${id}`, restarts: true } as const
+    const spec = { id, kind: 'replicator', title: `the ${id}`, restarts: true, defaults } as const
     if (args !== undefined) running = { child: supervisor.start({ ...spec, args }), variant }
     supervisor.onChange()
   }
@@ -61,7 +68,8 @@ export async function followJobs(
   const backoff = new Backoff(listBackoff)
   const task = taskOf(supervisor, 'start the replicator when needed')
   const archiving = taskOf(supervisor, 'start the archiver when needed')
-  const [setReplicator, setArchiver] = [keeperOf(supervisor, 'replicator'), keeperOf(supervisor, 'archiver')]
+  const setReplicator = keeperOf(supervisor, 'replicator')
+  const setArchiver = keeperOf(supervisor, 'archiver', archiverDefaults)
   let directory: string | undefined
   const followArchives = async ({ jobs, revision }: JobList): Promise<void> => {
     let start: ArchiverStart | undefined

@@ -16,8 +16,8 @@ import { diskDirectory } from '../../node/directories.ts'
 import { rehearsalPrefix, removeRehearsals } from '../scratch-folders.ts'
 import type { TrialMessage, TrialRequest } from './messages.ts'
 
-/** These name the live cluster, its keys and its trace collector. */
-const hiddenVariables = /^(HOLDFAST_|OTEL_|AWS_|MINIO_)/
+/** These name the live cluster, its keys and its trace collector. The last would slow the timed restore. */
+const hiddenVariables = /^(HOLDFAST_|OTEL_|AWS_|MINIO_|MALLOC_MMAP_THRESHOLD_)/
 
 async function runProcess(
   folder: string,

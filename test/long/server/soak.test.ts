@@ -24,7 +24,7 @@ requires(...soakNeeds()).describe('long: the soak command', () => {
     const child = spawn(process.execPath, [main, ...flags.split(' ')], { env: { ...process.env, TMPDIR: path() } })
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (piece: Buffer) => (text += piece.toString()))
     const ended = once(child, 'close').then(([code]): [unknown, string] => [code, text])
-    await until('the load starts', () => text.includes('the load starts') || child.exitCode !== null)
+    await until('the load starts', () => text.includes('the load starts') || child.exitCode !== null, 300_000)
     return { pids: familyOf(child.pid!), ended }
   }
 

@@ -3,7 +3,7 @@
 import { equalBytes } from '../../base/bytes.ts'
 import type { Command } from '../../core/meta/schema/commands.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
-import { bucketRecord } from '../../core/meta/schema/records.ts'
+import { bucketRecord, nodeRecord } from '../../core/meta/schema/records.ts'
 import { bucketErasureRecord, erasureKeys, memberIds, type StripeRecord } from '../../core/meta/stripes/schema.ts'
 import type { Scheme } from '../../model/erasure/scheme.ts'
 import type { ChunkId } from '../../model/ids.ts'
@@ -77,12 +77,14 @@ export function checkDecodable(truth: Truth, stripe: StripeRecord): void {
 }
 
 /** The nodes that so many replicas must span. */
-function nodesFor(truth: Truth, copies: number): number {
-  return Math.min(copies, new Set(truth.disks.map(({ node }) => node)).size)
+function nodesFor(disks: readonly PlacedDisk[], copies: number): number {
+  return Math.min(copies, new Set(disks.map(({ node }) => node)).size)
 }
 
 /** A stripe whose parity was freed has had all its replicas back. The nemesis may have destroyed all but one since. */
 export function checkDropped(truth: Truth, stripe: StripeRecord): void {
+  // A draining node takes no replicas, so those of a small cluster then share the other nodes.
+  const staying = truth.disks.filter(({ node }) => truth.get(keys.node(node), nodeRecord)?.mode !== 'draining')
   for (const { id, copies } of stripe.data) {
     const chunk = truth.chunk(id)
     if (chunk === undefined || chunk.references === 0) continue
@@ -90,7 +92,7 @@ export function checkDropped(truth: Truth, stripe: StripeRecord): void {
     if (
       chunk.copies === copies &&
       chunk.replicas.length >= copies &&
-      nodes.size >= nodesFor(truth, copies) &&
+      nodes.size >= nodesFor(staying, copies) &&
       truth.holders(id).length > 0
     )
       continue
@@ -126,7 +128,7 @@ export function leakProblem(truth: Truth, id: ChunkId, isLive: boolean): Problem
   if (!isNeeded) return chunk !== undefined && chunk.references > 0 ? `chunk ${id} is still referenced` : undefined
   const nodes = new Set(truth.holders(id).map(({ node }) => node)).size
   const isComplete =
-    chunk !== undefined && truth.holders(id).length >= chunk.copies && nodes === nodesFor(truth, chunk.copies)
+    chunk !== undefined && truth.holders(id).length >= chunk.copies && nodes === nodesFor(truth.disks, chunk.copies)
   return isComplete ? undefined : `chunk ${id} is intact on ${nodes} nodes, and wants ${chunk?.copies}`
 }
 

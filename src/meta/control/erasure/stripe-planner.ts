@@ -48,7 +48,8 @@ export class StripePlanner {
     const usable = this.#usableDisks()
     const targets = usable.filter(({ disk }) => {
       const view = topology.disks.get(disk)
-      return view !== undefined && topology.roomForMoves(view) >= parityBytes
+      // A node compacts when writes need the space, so waiting for it to be free could last as long as the load.
+      return view !== undefined && topology.roomForMoves(view, view.compactableBytes) >= parityBytes
     })
     const members = [
       ...data.map((chunk) => this.#optionsOf(chunk, usable, targets)),

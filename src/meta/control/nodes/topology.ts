@@ -430,13 +430,13 @@ export class Topology {
     return ((this.isSteady(node) ? 1 : flappingShare) * freeBytes) / (1 + node.inflightBytes / inflightHalvingBytes)
   }
 
-  /** Bytes that the disk accepts for drains and rebalancing. */
-  roomForMoves(disk: DiskView): number {
+  /** Bytes that the disk accepts for drains and rebalancing, if `comingBytes` count as free. */
+  roomForMoves(disk: DiskView, comingBytes: number = 0): number {
     const { weight, freeForNewBytes } = disk
     const keptBytes = keptForClients(disk)
     const ordered = this.filesystems.groupOf(disk).reduce((sum, one) => sum + one.copyingBytes + one.copiedBytes, 0)
     const unheardBytes = unheardCopyFactor * ordered
-    return weight === 0 ? 0 : Math.max(0, freeForNewBytes - unheardBytes - keptBytes)
+    return weight === 0 ? 0 : Math.max(0, freeForNewBytes + comingBytes - unheardBytes - keptBytes)
   }
 
   #setNode(id: NodeId, record: NodeRecord): void {

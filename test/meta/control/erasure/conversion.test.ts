@@ -57,6 +57,23 @@ describe('conversion to stripes', () => {
   )
 
   it(
+    'waits for room on full disks, and counts what compaction can free',
+    onStripes({}, async (cluster) => {
+      await cluster.put('a', 4)
+      const ignore = (): void => undefined
+      const report = (field: 'freeForNewBytes' | 'compactableBytes', bytes: number): void => {
+        for (const disk of cluster.leadership.topology.disks.values())
+          Object.defineProperty(disk, field, { get: () => bytes, set: ignore })
+      }
+      report('freeForNewBytes', 20 * 2 ** 20)
+      const converting = cluster.convert()
+      await untilBlocked(cluster, /room for a stripe/)
+      report('compactableBytes', 16 * 2 ** 30)
+      assert.deepEqual(widths(await converting), ['4+2'])
+    }),
+  )
+
+  it(
     'groups the chunks of a multipart object across parts, by length',
     onStripes({}, async (cluster) => {
       const bytes = await putParts(cluster, 'parts', 8, 1.25)

@@ -74,6 +74,13 @@ requires({ 'permission to mount': tried !== undefined }).describe('objects on sm
     for (const filesystem of filesystems.values()) await filesystem.remove()
   })
 
+  /** Adds objects until one is refused, and returns how many there are then. */
+  async function fill(): Promise<number> {
+    let count = keys.length
+    while ((await codeOf(store.put(Bucket, `k${count}`, body))) === 'none') count++
+    return count
+  }
+
   it('are overwritten through the SDK without an error, with more in flight than is free', async () => {
     await forAllKeys(keys.length, (key) => store.put(Bucket, key, body))
   }).timeout(timeoutMs)
@@ -87,6 +94,14 @@ requires({ 'permission to mount': tried !== undefined }).describe('objects on sm
     }
   }).timeout(timeoutMs)
 
+  it('are refused only when live data fills the disks', async () => {
+    const count = await fill()
+    // Puts leave the reserve of 64 MiB, the headroom of 40 MiB and the last 8 MiB. Dead space may cost one more object.
+    expect(count).to.be.at.least(Math.floor((912 * MiB - 1) / body.length) - 1)
+    expect(await codeOf(store.put(Bucket, 'more', content(2, 64 * MiB)))).to.equal('NO_SPACE')
+    for (let i = keys.length; i < count; i++) await store.delete(Bucket, `k${i}`)
+  }).timeout(timeoutMs)
+
   it('are overwritten through S3 without an error, by streamed puts and multipart uploads', async () => {
     await forAllKeys(24, async (Key) => {
       const data = { Bucket, Key, Body: Readable.from([body]), ContentLength: body.length }
@@ -98,16 +113,11 @@ requires({ 'permission to mount': tried !== undefined }).describe('objects on sm
     })
   }).timeout(timeoutMs)
 
-  it('are refused only when live data fills the disks', async () => {
-    let count = keys.length
-    while ((await codeOf(store.put(Bucket, `k${count}`, body))) === 'none') count++
-    // Puts leave the reserve of 64 MiB, the headroom of 40 MiB and the last 8 MiB. Dead space may cost one more object.
-    expect(count).to.be.at.least(Math.floor((912 * MiB - 1) / body.length) - 1)
-    expect(await codeOf(store.put(Bucket, 'more', content(2, 64 * MiB)))).to.equal('NO_SPACE')
-  }).timeout(timeoutMs)
-
   it('are accepted at the first attempt after half were deleted and the leader was killed', async () => {
-    for (let i = 0; i < 56; i += 2) await store.delete(Bucket, `k${i}`)
+    const count = await fill()
+    // The busy gateway cut some chunks smaller, so up to 4 MiB at the end of each extent of 44.5 MiB may fit no chunk.
+    expect(count).to.be.at.least(Math.floor((912 * MiB * (1 - 4 / 44.5)) / body.length))
+    for (let i = 0; i < count; i += 2) await store.delete(Bucket, `k${i}`)
     const leader = await cluster.leader()
     await cluster.kill(leader)
     await cluster.ok(['put', '-', `${Bucket}/new`], body)

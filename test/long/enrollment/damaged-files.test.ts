@@ -29,10 +29,12 @@ async function refusalOf(machine: TestMachine): Promise<string> {
 }
 
 function repairsEachFile(machine: () => TestMachine, keys: string[]): void {
+  // Listed before any damage. A flipped master key can look like a key, so it is kept in a file that nothing needs.
+  let names: string[]
+  before(() => (names = filesBelow(join(machine().dir, 'security')).sort()))
   for (const how of damages) {
     it(`starts with any one file ${how}`, async () => {
       const dir = join(machine().dir, 'security')
-      const names = filesBelow(dir).sort()
       for (const name of names) {
         await machine().stop()
         damageFile(join(dir, name), how, 0.5)

@@ -1,6 +1,7 @@
 /** The console in a real browser, on a `holdfast up` cluster. A node is killed, and the page shows the repair. */
 
-import { mkdtemp, readFile, rm } from 'node:fs/promises'
+import { randomBytes } from 'node:crypto'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -32,7 +33,9 @@ requires(aBrowser).describe('real processes: the console in a browser', () => {
     file = JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as ClusterFile
     expect((await runCli(['mb', 'photos', '--dir', directory])).code).to.equal(0)
     const name = 'photos/<img src=x onerror=alert(1)>/a b'
-    expect((await runCli(['put', process.execPath, name, '--dir', directory, '--write', 'all'])).code).to.equal(0)
+    const source = join(directory, 'source')
+    await writeFile(source, randomBytes(96 * 2 ** 20))
+    expect((await runCli(['put', source, name, '--dir', directory, '--write', 'all'])).code).to.equal(0)
   })
 
   after(async () => {

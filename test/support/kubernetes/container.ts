@@ -5,7 +5,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import type { Container, Labels, PodSpec } from './chart.ts'
 import type { Namespace } from './network.ts'
 
@@ -45,6 +45,9 @@ export function commandOf(container: Container, environment: Labels): string[] {
   )
 }
 
+/** Some builds of Node.js load their libraries from ../lib. */
+const nodePrefix = dirname(dirname(process.execPath))
+
 type Mount = readonly [source: string, target: string, mode: 'ro' | 'rw']
 
 /** Creates the root directory. Returns it, and a script that mounts everything in it. */
@@ -54,13 +57,13 @@ function prepareRoot(container: Container, pod: Sandbox): { root: string; script
   for (const path of [join(root, 'etc'), join(root, 'proc'), programs]) mkdirSync(path, { recursive: true })
   writeFileSync(join(root, 'etc/nsswitch.conf'), 'hosts: files\n')
   symlinkSync('/opt/holdfast/bin/holdfast', join(programs, 'holdfast'))
-  symlinkSync('/opt/node', join(programs, 'node'))
+  symlinkSync(join('/opt/node', relative(nodePrefix, process.execPath)), join(programs, 'node'))
   const system = ['/usr', '/bin', '/lib', '/lib64'].filter((path) => existsSync(path))
   const mounts: Mount[] = [
     ...system.map((path): Mount => [path, path, 'ro']),
     ...['/dev/null', '/dev/urandom'].map((path): Mount => [path, path, 'rw']),
     [programs, '/usr/local/bin', 'ro'],
-    [process.execPath, '/opt/node', 'ro'],
+    [nodePrefix, '/opt/node', 'ro'],
     [pod.hostsFile, '/etc/hosts', 'ro'],
     ...imageFiles.map((path): Mount => [resolve(path), `/opt/holdfast/${path}`, 'ro']),
     ...container.volumeMounts.map(

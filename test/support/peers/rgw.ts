@@ -7,9 +7,9 @@ import { delimiter, join } from 'node:path'
 import { Daemons, fetchText, freePorts, loopback } from '../../../bench/peers/daemons.ts'
 import { type Peer, peerOf } from './peers.ts'
 
-/** Debian's packages may be unpacked instead of installed. */
-function libraries(): string {
-  const programs = (process.env['PATH'] ?? '').split(delimiter).find((path) => existsSync(join(path, 'radosgw')))
+/** Each of Debian's packages may be unpacked instead of installed. */
+function librariesOf(program: string): string {
+  const programs = (process.env['PATH'] ?? '').split(delimiter).find((path) => existsSync(join(path, program)))
   return join(programs ?? '', `../lib/${machine()}-linux-gnu`)
 }
 
@@ -23,9 +23,9 @@ auth cluster required = none
 auth service required = none
 auth client required = none
 ms mon client mode = crc
-plugin dir = ${libraries()}/ceph
-erasure code dir = ${libraries()}/ceph/erasure-code
-osd class dir = ${libraries()}/rados-classes
+plugin dir = ${librariesOf('radosgw-admin')}/ceph
+erasure code dir = ${librariesOf('monmaptool')}/ceph/erasure-code
+osd class dir = ${librariesOf('monmaptool')}/rados-classes
 run dir = ${directory}
 crash dir = ${directory}
 keyring = ${directory}/keyring
@@ -53,7 +53,7 @@ export async function startRgw(directory: string): Promise<Peer> {
   const key = { accessKeyId: 'rgw-key', secretAccessKey: randomBytes(16).toString('hex') }
   const [monitorPort, port] = await freePorts(2)
   const [endpoint, file] = [`${loopback}:${port}`, join(directory, 'ceph.conf')]
-  const daemons = new Daemons(directory, { CEPH_CONF: file, LD_LIBRARY_PATH: libraries() })
+  const daemons = new Daemons(directory, { CEPH_CONF: file, LD_LIBRARY_PATH: librariesOf('radosgw') })
   writeFileSync(file, configuration(directory, monitorPort, endpoint))
   for (const name of ['mon', 'osd']) mkdirSync(join(directory, name))
   await daemons.run('ceph-mon', ['--mkfs', '-i', 'a'])

@@ -25,7 +25,7 @@ import { proposeTo, requireLeader, unexpected } from '../rpc/propose.ts'
 import type { ListImage } from '../state/list-images.ts'
 import { listVersions } from '../state/version-list.ts'
 import { withNearVersion } from './near-version.ts'
-import { type LeaderFacts, toChangePairing, toImportChange } from './requests.ts'
+import { factsOfVersion, toChangePairing, toImportChange } from './requests.ts'
 
 type VersionsReply = holdfast.v1.ListReplicaVersionsReply.$Properties
 
@@ -66,7 +66,7 @@ export function createReplicaCalls(
     },
     importChange: async (request, ticket, caller) => {
       if (request.kind === 'marker' && request.version) await withNearVersion(machine.queries, request, request.version)
-      else if (request.version) Object.assign(request.version, { hasOrigin: merges(deps) } satisfies LeaderFacts)
+      else if (request.version) Object.assign(request.version, factsOfVersion(machine.cluster()?.version ?? 0))
       const reply = await proposeTo(deps, toImportChange(request, env.clock.wallMs()), ticket, caller)
       const result = reply.kind === 'committed' ? reply.facts?.[0]?.imported : undefined
       if (result === undefined) throw unexpected(reply)

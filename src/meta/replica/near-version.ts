@@ -4,11 +4,10 @@ import { concatBytes, utf8 } from '../../base/bytes.ts'
 import { sequenceOf } from '../../core/meta/objects/versions.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { checkBucketName, checkKey } from '../../model/names.ts'
-import { mergeVersion } from '../../model/replication/pairing.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { MetaQueries } from '../state/queries.ts'
-import type { LeaderFacts } from './requests.ts'
+import { factsOfVersion, type LeaderFacts } from './requests.ts'
 
 type Queries = Pick<MetaQueries, 'bucket' | 'history' | 'historyHead'>
 
@@ -47,8 +46,7 @@ export async function withNearVersion(
   checkBucketName(bucket)
   checkKey(key)
   const sequence = safeCounter(imported.sequence, 'sequence')
-  const hasOrigin = ((await queries.cluster())?.version ?? 0) >= mergeVersion
-  Object.assign(imported, { hasOrigin } satisfies LeaderFacts)
+  Object.assign(imported, factsOfVersion((await queries.cluster())?.version ?? 0))
   const record = await queries.bucket(bucket)
   if (record === undefined) return
   Object.assign(imported, { near: await findNear(queries, record.number, key, sequence) } satisfies LeaderFacts)

@@ -14,8 +14,8 @@ import { importKinds, type PairingChange } from '../../core/meta/schema/pairing-
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketName, checkKey } from '../../model/names.ts'
 import { foreignIdVersion, isOwnVersionId, nullVersionId } from '../../model/objects/attributes.ts'
-import { bucketRoles, reportedVersionsMax } from '../../model/replication/pairing.ts'
-import { makeStamps } from '../../model/replication/stamps.ts'
+import { bucketRoles, mergeVersion, reportedVersionsMax } from '../../model/replication/pairing.ts'
+import { type FieldStamps, makeStamps, releasedStampVersion } from '../../model/replication/stamps.ts'
 import { attributesFromWire } from '../../wire/attributes.ts'
 import { hexId, nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -28,6 +28,12 @@ export interface LeaderFacts {
   readonly near?: number
   /** From `withNearVersion`: the cluster version allows an origin in the command. */
   readonly hasOrigin?: boolean
+  /** It also allows `released` in the origin's stamps. */
+  readonly hasReleased?: boolean
+}
+
+export function factsOfVersion(clusterVersion: number): LeaderFacts {
+  return { hasOrigin: clusterVersion >= mergeVersion, hasReleased: clusterVersion >= releasedStampVersion }
 }
 
 const peerBytesMax = 512
@@ -68,10 +74,10 @@ function toOrigin(sent: holdfast.v1.VersionImport): ImportOrigin {
   const { stamps, expired, updated, isUnversioned, isForeign, follows, keepsAge } = sent
   // A caller that raises `updated` alone asks to replace all fields.
   const isValid = stamps && (expired > 0 || stamps.updated === updated)
+  const checked = (name: keyof FieldStamps): number =>
+    safeCounter(stamps?.[name] ?? 0, `stamps.${name}`, safeCounter(stamps?.updated ?? 0, 'stamps.updated'))
   return {
-    stamps: isValid
-      ? makeStamps((name) => safeCounter(stamps[name], `stamps.${name}`, safeCounter(stamps.updated, 'stamps.updated')))
-      : undefined,
+    stamps: isValid ? makeStamps(checked, (sent as LeaderFacts).hasReleased ? checked('released') : 0) : undefined,
     expired: safeCounter(expired, 'expired') || undefined,
     isUnversioned: isUnversioned || undefined,
     isForeign: isForeign || undefined,

@@ -9,6 +9,9 @@ import type { ObjectAttributes } from '../objects/attributes.ts'
 import { joinRetentions } from '../objects/retention.ts'
 import { sideOfSequence } from './sequence.ts'
 
+/** The cluster version from which stamps may have `released`. */
+export const releasedStampVersion = 5
+
 /** The sequences of the latest changes of each field, for the locks by side. 0: none. */
 export interface FieldStamps {
   /** The `updated` of the version that the stamps describe. */
@@ -18,6 +21,8 @@ export interface FieldStamps {
   readonly hold1: number
   readonly retention0: number
   readonly retention1: number
+  /** `hold0` or `hold1`, if that change was a release that lost to a concurrent hold. That hold's own release then lifts it. */
+  readonly released?: number
 }
 
 export interface StampedFields extends Pick<ObjectAttributes, 'tags' | 'legalHold' | 'retention'> {
@@ -31,7 +36,10 @@ export const lockFields: readonly Field[] = ['hold', 'retention']
 
 const stampNames = { tags: ['tags'], hold: ['hold0', 'hold1'], retention: ['retention0', 'retention1'] } as const
 
-export function makeStamps(valueOf: (name: keyof FieldStamps) => number): FieldStamps {
+export function makeStamps(
+  valueOf: (name: Exclude<keyof FieldStamps, 'released'>) => number,
+  released = 0,
+): FieldStamps {
   return {
     updated: valueOf('updated'),
     tags: valueOf('tags'),
@@ -39,7 +47,12 @@ export function makeStamps(valueOf: (name: keyof FieldStamps) => number): FieldS
     hold1: valueOf('hold1'),
     retention0: valueOf('retention0'),
     retention1: valueOf('retention1'),
+    ...(released > 0 && { released }),
   }
+}
+
+export function withoutReleased(stamps: FieldStamps): FieldStamps {
+  return makeStamps((name) => stamps[name])
 }
 
 const unchanged = makeStamps(() => 0)
@@ -50,7 +63,7 @@ export function stampChange(before: FieldStamps, fields: readonly Field[], seque
   const seen = [sequence, updated, tags, hold0, hold1, retention0, retention1]
   const latest = (side: number): number => Math.max(0, ...seen.filter((one) => sideOfSequence(one) === side))
   return {
-    ...before,
+    ...(fields.includes('hold') ? withoutReleased(before) : before),
     updated: sequence,
     ...(fields.includes('tags') && { tags: sequence }),
     ...(fields.includes('hold') && { hold0: latest(0), hold1: latest(1) }),
@@ -81,17 +94,41 @@ export function joinLocks(
   }
 }
 
-export function mergeFields(one: StampedFields, other: StampedFields): StampedFields {
-  const winner = (field: Field): Omit<StampedFields, 'stamps'> => {
-    const isLater = hasSeen(one.stamps, other.stamps, [field])
-    if (isLater === hasSeen(other.stamps, one.stamps, [field])) return joinLocks(one, other)
-    return isLater ? one : other
+/** Of concurrent states, each is ahead on one side, and only that change can hold: the other state has seen the rest. */
+function mergeHolds(
+  one: StampedFields,
+  other: StampedFields,
+): { legalHold: boolean | undefined; released?: number | undefined } {
+  const [isLater, isEarlier] = [
+    hasSeen(one.stamps, other.stamps, ['hold']),
+    hasSeen(other.stamps, one.stamps, ['hold']),
+  ]
+  if (isLater && isEarlier) {
+    const { released } = one.stamps
+    return { legalHold: joinLocks(one, other).legalHold, released: released === other.stamps.released ? released : 0 }
   }
+  if (isLater || isEarlier) {
+    const { legalHold, stamps } = isLater ? one : other
+    return { legalHold, released: stamps.released }
+  }
+  const releases = stampNames.hold.flatMap((name) => {
+    const { legalHold, stamps } = one.stamps[name] > other.stamps[name] ? one : other
+    return legalHold === true && stamps.released !== stamps[name] ? [] : stamps[name]
+  })
+  if (releases.length < 2) return { legalHold: true, released: releases[0] }
+  return { legalHold: (one.legalHold ?? other.legalHold) === undefined ? undefined : false }
+}
+
+export function mergeFields(one: StampedFields, other: StampedFields): StampedFields {
+  const { legalHold, released } = mergeHolds(one, other)
+  const isLater = hasSeen(one.stamps, other.stamps, ['retention'])
+  const later = isLater ? one : other
+  const { retention } = isLater === hasSeen(other.stamps, one.stamps, ['retention']) ? joinLocks(one, other) : later
   const laterTags = one.stamps.tags - other.stamps.tags || one.stamps.updated - other.stamps.updated
   return {
     tags: (laterTags >= 0 ? one : other).tags,
-    legalHold: winner('hold').legalHold,
-    retention: winner('retention').retention,
-    stamps: makeStamps((name) => Math.max(one.stamps[name], other.stamps[name])),
+    legalHold,
+    retention,
+    stamps: makeStamps((name) => Math.max(one.stamps[name], other.stamps[name]), released),
   }
 }

@@ -45,7 +45,7 @@ export function pairingOf({ terms, failovers, completeToMs, promotion, expiredTo
 
 /** To spread into a result, which has no `stamps` if the message has none. */
 export function withStamps(sent: FieldStamps | null | undefined): { stamps?: FieldStamps } {
-  return sent ? { stamps: makeStamps((name) => sent[name]) } : {}
+  return sent ? { stamps: makeStamps((name) => sent[name], sent.released) } : {}
 }
 
 export function replicaVersionOf(entry: holdfast.v1.ReplicaVersionEntry): ReplicaVersion {

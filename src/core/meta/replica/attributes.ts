@@ -10,7 +10,15 @@ import { encode } from '../../../base/schema.ts'
 import type { Retention } from '../../../model/objects/attributes.ts'
 import { isSameRetention, joinRetentions } from '../../../model/objects/retention.ts'
 import type { ImportOutcome } from '../../../model/replication/pairing.ts'
-import { allFields, hasSeen, mergeFields, type StampedFields, stampsOf } from '../../../model/replication/stamps.ts'
+import {
+  allFields,
+  hasSeen,
+  mergeFields,
+  releasedStampVersion,
+  type StampedFields,
+  stampsOf,
+  withoutReleased,
+} from '../../../model/replication/stamps.ts'
 import { checkRetentionChange } from '../objects/lock.ts'
 import { type KeySlot, rewriteVersion } from '../objects/versions.ts'
 import { type ImportRight, type StoredAttributes, textMap } from '../schema/attributes.ts'
@@ -99,11 +107,12 @@ function importFields(
   const isNew =
     differences(given, merged).length > 0 || (!isReplica && !hasSeen(given.stamps, merged.stamps, allFields))
   const updated = (isNew ? takeSequence(tx, number) : undefined) ?? merged.stamps.updated
+  const stamps = tx.cluster().version < releasedStampVersion ? withoutReleased(merged.stamps) : merged.stamps
   rewriteVersion(tx, isNew && !isReplica ? { ...slot, cause: 'client' } : slot, {
     ...object,
     attributes: { ...object.attributes, tags, legalHold, retention },
     updated,
-    stamps: { ...merged.stamps, updated },
+    stamps: { ...stamps, updated },
     localRetention,
   })
   return 'applied'

@@ -13,7 +13,7 @@ import {
   type StoredAttributes,
 } from '../../../model/objects/attributes.ts'
 import { importOutcomes } from '../../../model/replication/pairing.ts'
-import type { FieldStamps } from '../../../model/replication/stamps.ts'
+import { type FieldStamps, makeStamps } from '../../../model/replication/stamps.ts'
 
 export type { StoredAttributes } from '../../../model/objects/attributes.ts'
 
@@ -67,7 +67,7 @@ export const replaceModes = ['older', 'never', 'always'] as const
 export const importRights = ['destroy', 'tags', 'retention', 'legalHold', 'bypass'] as const
 export type ImportRight = (typeof importRights)[number]
 
-export const fieldStamps: Schema<FieldStamps> = struct({
+const firstStamps = struct({
   updated: uint,
   tags: uint,
   hold0: uint,
@@ -75,6 +75,24 @@ export const fieldStamps: Schema<FieldStamps> = struct({
   retention0: uint,
   retention1: uint,
 })
+
+/** Announces stamps with `released`, from cluster version 5. No real stamp exceeds an `updated` above 0. */
+const releasedFollows = { ...makeStamps(() => 0), updated: 1, tags: 2 }
+
+export const fieldStamps: Schema<FieldStamps> = {
+  write: (writer, value) => {
+    if (value.released !== undefined) {
+      firstStamps.write(writer, releasedFollows)
+      uint.write(writer, value.released)
+    }
+    firstStamps.write(writer, value)
+  },
+  read: (reader) => {
+    const first = firstStamps.read(reader)
+    if (first.updated !== releasedFollows.updated || first.tags !== releasedFollows.tags) return first
+    return { released: uint.read(reader), ...firstStamps.read(reader) }
+  },
+}
 
 const firstImport = struct({
   epoch: uint,

@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import fc from 'fast-check'
 import { findVersion } from '../../../../src/core/meta/objects/versions.ts'
-import { stampsOf } from '../../../../src/model/replication/stamps.ts'
+import { stampsOf, withoutReleased } from '../../../../src/model/replication/stamps.ts'
 import { checkInvariants } from '../invariants.ts'
 import { type Seen, Site } from './site.ts'
 
@@ -80,11 +80,13 @@ describe('two paired buckets', () => {
     fc.assert(property, { numRuns: 25 })
   })
 
-  it('converge on each field at version 4, and keep a hold that no release has seen', () => {
-    const property = fc.property(steps('tag', 'hold', 'release', 'retain', 'deliver', 'deliver', 'tick'), (all) => {
+  it('converge on each field, keep a hold that no release has seen, and from version 5 no other', () => {
+    const kinds = steps('tag', 'hold', 'release', 'retain', 'deliver', 'deliver', 'tick')
+    const version = fc.constantFrom(4, 5, 5)
+    const property = fc.property(kinds, fc.tuple(version, version), (all, versions) => {
       const sites = ([0, 1] as const).map((side) => {
         const site = Site.with({ versioning: 'Enabled', objectLock: { defaultRetention: undefined } })
-        site.world.ok({ kind: 'raiseVersion', version: 4 })
+        site.world.ok({ kind: 'raiseVersion', version: versions[side] })
         return site.pair({ side, role: 'primary', twoWay: true })
       })
       sites[1]!.import(sites[0]!.put('a', 1))
@@ -94,11 +96,16 @@ describe('two paired buckets', () => {
       const stateOf = (side: number) => {
         const { world } = sites[side]!
         const stamps = stampsOf(findVersion(world, world.bucket()!.number, 'a', '')!.object)
+        if (versions[side] === 4) expect(stamps).not.to.have.property('released')
         return { seen: sites[side]!.versions('a')[0]!, stamps, holds: [...known[side]!] }
       }
       const receive = (side: number, { seen, stamps, holds }: ReturnType<typeof stateOf>): string => {
         for (const hold of holds) known[side]!.add(hold)
-        return sites[side]!.import(seen, { origin: { stamps } }, 'update')
+        return sites[side]!.import(
+          seen,
+          { origin: { stamps: versions[side] === 4 ? withoutReleased(stamps) : stamps } },
+          'update',
+        )
       }
       const sent = [[stateOf(0)], [stateOf(1)]]
       for (const [at, { kind, side, pick }] of all.entries()) {
@@ -120,8 +127,13 @@ describe('two paired buckets', () => {
       expect([0, 1, 0, 1].map((side) => receive(side, stateOf(1 - side))).at(-1)).to.equal('present')
       expect(stateOf(0).seen).to.deep.equal(stateOf(1).seen)
       if (standing.size > 0) expect(stateOf(0).seen.legalHold).to.equal(true)
+      else if (!versions.includes(4)) expect(stateOf(0).seen.legalHold).not.to.equal(true)
     })
-    fc.assert(property, { numRuns: 50 })
+    // Side 1 gets the hold of side 0 after its own release, and side 0 then releases too.
+    const lateHold = (['hold', 'release', 'deliver', 'release'] as const).map((kind, at) => {
+      return { kind, side: Number(at % 3 > 0), key: 'a', pick: 1 }
+    })
+    fc.assert(property, { numRuns: 60, examples: [[lateHold, [5, 5]]] })
   })
 
   it('converge one-way while versioning is switched and versions are removed', () => {

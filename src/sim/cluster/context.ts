@@ -37,7 +37,10 @@ export interface Victim {
   start(): void
 }
 
-/** Kills the process, which loses its memory. */
+/**
+ * Kills the process, which loses its memory. Do not call it during an event of that process: its pending microtasks would
+ * run on after its death. `exitProcess` waits for them.
+ */
 export function killProcess(host: SimProcess, net: SimNet): void {
   host.alive = false
   host.paused = false

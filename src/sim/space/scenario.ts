@@ -149,6 +149,8 @@ export class SpaceScenario {
   async #holdDeletes(): Promise<void> {
     const storage = this.#random.pick(this.#options.storages)
     await storage.disks[0]?.plant(this.watch.nextChunk + 2 ** 24)
+    // The write resolved inside an event of the node.
+    await this.#admin.sleep(0)
     storage.crash()
     storage.start()
     await this.#until('hold deletes', async () => (this.claims.areDeletesHeld ? undefined : 'they are not held'))

@@ -33,7 +33,7 @@ function describeCuts(
     })
     for (const [name, reason] of cases) {
       it(`${name} takes ${reason ? 'one gateway out until it is healed' : 'no gateway out'}`, async () => {
-        const result = await observeCut(rack, store, name, { ...options, holdMs: 3000, limitMs })
+        const result = await observeCut(rack, store, name, { ...options, holdMs: 3000, limitMs, reason })
         expect(result).to.deep.include({ falseFailures: [], lost: 0 })
         expect(result.stallMs ?? 0, 'the other gateways write during the cut').to.be.below(limitMs - 3000)
         if (reason) expect(result.reason).to.match(reason)

@@ -24,6 +24,8 @@ export interface CutOptions {
   /** The cut lasts at least this long. It then ends once the victim is out and the others write, or after `limitMs`. */
   readonly holdMs: number
   readonly limitMs: number
+  /** The cut also lasts until the victim gives this reason. During a leadership transfer, it names the leader instead. */
+  readonly reason?: RegExp | undefined
 }
 
 /** Times count from the start of the cut. They are undefined for what did not happen during it. */
@@ -119,7 +121,7 @@ export async function createBucket(rack: Rack, store: RackStore): Promise<void> 
 }
 
 export async function observeCut(rack: Rack, store: RackStore, name: CutName, options: CutOptions): Promise<CutResult> {
-  const { mode, isIdle, holdMs, limitMs } = options
+  const { mode, isIdle, holdMs, limitMs, reason } = options
   const all = servers.map((server) => new GatewayClients(rack, store, server))
   let victim: GatewayClients | undefined
   const stopped = new AbortController()
@@ -141,7 +143,9 @@ export async function observeCut(rack: Rack, store: RackStore, name: CutName, op
     await rack.block(cut.blocks, mode)
     await pause(holdMs)
     const isOut = (): boolean => victim === undefined || performance.now() - (victim.failing?.sinceMs ?? Infinity) > 700
-    const isSettled = (): boolean => isOut() && writers.every((one) => one.writesSince(performance.now() - 2000))
+    const hasReason = (): boolean => reason?.test(victim?.failing?.reason ?? '') ?? true
+    const isSettled = (): boolean =>
+      isOut() && hasReason() && writers.every((one) => one.writesSince(performance.now() - 2000))
     while (!isSettled() && performance.now() - cutMs < limitMs) await pause(pauseMs)
 
     const after = (atMs: number | undefined): number | undefined => atMs && Math.round(atMs - cutMs)

@@ -15,6 +15,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { withDiskReport } from '../../../src/main/server/systemd/disk-report.ts'
 import { giveEmptyDisks, planOwnership, type Wanted } from '../../../src/main/server/systemd/ownership.ts'
 import { askSetup, offerSetup } from '../../../src/main/server/systemd/setup-socket.ts'
 import { startAsAsked } from '../../../src/main/server/systemd/unit-start.ts'
@@ -102,5 +103,11 @@ describe('setup under systemd', () => {
     expect(await claimed({ namesDisks: false })).to.deep.equal([dir])
     writeFileSync(join(dir, 'notes'), '')
     expect(await claimed({}).catch(String)).to.include('holds "notes"')
+  })
+
+  it('reports a started server, and says so if its disks cannot be checked', async () => {
+    const { json, text } = await withDiskReport({ json: { machine: 'a' }, text: 'ready' }, root, undefined)
+    expect(json).to.deep.equal({ machine: 'a', unopenedDisks: null })
+    expect(text).to.match(/^ready\nThe disks were not checked \(.*cluster\.json.*holdfast disk ls/)
   })
 })

@@ -204,7 +204,7 @@ class Keeper {
     this.needsLastBackup = status.clusterVersion < historyVersion && status.meta.length === 1
     // A journal must begin before the backup that it continues.
     if (status.clusterVersion >= historyVersion) await this.#journals?.untilBegun()
-    const backups = await MachineBackups.open(status.clusterId, this.#disks, this.#journals?.paths ?? [])
+    const backups = await MachineBackups.open(status.clusterId, this.#disks, this.#journals)
     const standings = await this.#askStandings(status, backups)
     const known = status.lastBackup?.machines.find((one) => one.machine === machine)
     const nowMs = this.#env.clock.monotonicMs()

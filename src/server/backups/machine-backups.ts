@@ -20,6 +20,12 @@ interface Usable extends DiskRoom {
   readonly disk: BackupDisk
 }
 
+interface OpenJournals {
+  /** The paths of their disks. */
+  readonly paths: readonly string[]
+  isOpen(id: string): boolean
+}
+
 /** Make one for each round, because it looks at the disks only once. */
 export class MachineBackups {
   /** Why disks were left out, by path. */
@@ -27,20 +33,23 @@ export class MachineBackups {
   hasMetDamage = false
   readonly #clusterId: string
   readonly #disks: readonly BackupDisk[]
+  readonly #journals: OpenJournals | undefined
   /** Those with a journal first, and then by their room. */
   #usable: readonly Usable[] = []
 
-  private constructor(clusterId: string, disks: readonly BackupDisk[]) {
+  private constructor(clusterId: string, disks: readonly BackupDisk[], journals: OpenJournals | undefined) {
     this.#clusterId = clusterId
     this.#disks = disks
+    this.#journals = journals
   }
 
   static async open(
     clusterId: string,
     disks: readonly BackupDisk[],
-    withJournal: readonly string[],
+    journals: OpenJournals | undefined,
   ): Promise<MachineBackups> {
-    const backups = new MachineBackups(clusterId, disks)
+    const backups = new MachineBackups(clusterId, disks, journals)
+    const withJournal = journals?.paths ?? []
     const look = async (disk: BackupDisk): Promise<Usable> => {
       await disk.checkCluster(clusterId)
       await disk.io.list()
@@ -122,8 +131,13 @@ export class MachineBackups {
     }
   }
 
-  async #remove(standings: Standings, options: PruneOptions, from: readonly BackupDisk[]): Promise<void> {
-    for (const { disk, name } of surplusFiles(standings, options)) {
+  async #remove(
+    standings: Standings,
+    options: Omit<PruneOptions, 'isJournalOpen'>,
+    from: readonly BackupDisk[],
+  ): Promise<void> {
+    const isJournalOpen = (id: string): boolean => this.#journals?.isOpen(id) === true
+    for (const { disk, name } of surplusFiles(standings, { ...options, isJournalOpen })) {
       if (from.includes(disk)) await this.#try(disk, () => disk.io.remove(name))
     }
   }

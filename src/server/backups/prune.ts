@@ -3,7 +3,7 @@
  *
  * Invariants: a file goes only if a verified backup of the leader's history replaces it, or if the operator has given up
  * its history. While deletes are held, only what was written during the hold may go, because a later journal may need an
- * old backup to start from.
+ * old backup to start from. The last file of an open journal stays: it may be behind the backup now, but gets the later entries.
  */
 
 import type { BackupDisk, StoredBackup } from './disk.ts'
@@ -19,6 +19,7 @@ export interface PruneOptions {
   readonly firstInHold: BackupPosition | undefined
   /** Older backups stay only while all backups of a disk fit into this. */
   bytesMax(disk: BackupDisk): number
+  isJournalOpen(id: string): boolean
 }
 
 export type SurplusFile = Pick<StoredBackup, 'disk' | 'name'>
@@ -45,7 +46,8 @@ export function surplusFiles({ backups, journals, deletesHeld }: Standings, opti
   const neededIndex = (kept.at(-1) ?? verified).index
   for (const { journal, standing } of journals) {
     const { disk, files, end } = journal
-    for (const [at, { name, startIndex: index }] of files.entries()) {
+    const closed = options.isJournalOpen(journal.id) ? files.slice(0, -1) : files
+    for (const [at, { name, startIndex: index }] of closed.entries()) {
       const isReplaced = standing === 'contained' && (files[at + 1]?.startIndex ?? end.index) < neededIndex
       if (isReplaced ? isFree({ ...end, index }) : standing === 'given-up' && !deletesHeld) surplus.push({ disk, name })
     }

@@ -61,6 +61,10 @@ export class BackupJournals {
     return [...this.#journals.writers.keys()]
   }
 
+  isOpen(id: string): boolean {
+    return this.#journals.isOpen(id)
+  }
+
   /** True after a gap, after a change of the cluster version, and when a replay would cost more than loading a backup. */
   get needsBackup(): boolean {
     const { bytes = 0, version = 0 } = this.#backup ?? {}

@@ -46,6 +46,8 @@ interface Place {
   /** When it last failed, in monotonic time. The end of its journal may then be in memory only. */
   failedMs: number | undefined
   writer: JournalWriter | undefined
+  /** Set before the first file is created, and kept while the feed reconnects. */
+  journalId?: string
 }
 
 export class Journals {
@@ -69,6 +71,11 @@ export class Journals {
   /** The journals that are being written, by the path of their disk. */
   get writers(): ReadonlyMap<string, JournalWriter> {
     return new Map(this.#places.flatMap(({ disk, writer }) => (writer === undefined ? [] : [[disk.path, writer]])))
+  }
+
+  /** True if a writer has the last file of that journal open, or is about to continue it. */
+  isOpen(id: string): boolean {
+    return this.#places.some(({ isTaken, journalId }) => isTaken && journalId === id)
   }
 
   get wanted(): number {
@@ -136,6 +143,7 @@ export class Journals {
       const first = await feed.next()
       if (first === undefined) return undefined
       const { id, startIndex, end } = first.isNew || last === undefined ? this.#newJournal(first.checkpoint) : last
+      place.journalId = id
       const events = { onSynced: onProgress, onFailure: () => feed.close() }
       const writer = new JournalWriter(this.#env.clock, { disk, clusterId, id, startIndex, end, ...events })
       try {

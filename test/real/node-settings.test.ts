@@ -51,6 +51,7 @@ describe('real processes: the settings of a node', () => {
   it('gives a storage node all of them, in the process that was started', async () => {
     const { started, variables, threads } = await start('storage')
     expect(variables).to.include.members(['NODE_OPTIONS=--max-semi-space-size=32', 'UV_THREADPOOL_SIZE=16'])
+    expect(variables).to.include('MALLOC_ARENA_MAX=2')
     // Some versions of glibc cut the variable in place when they parse it.
     expect(variables.join('\n')).to.match(/^GLIBC_TUNABLES=glibc\.malloc\.hugetlb=1/m)
     expect(threads).to.be.greaterThan(16)
@@ -62,7 +63,12 @@ describe('real processes: the settings of a node', () => {
     const report = "fs.appendFileSync('heap', `${v8.getHeapStatistics().heap_size_limit}\\n`)"
     await writeFile(join(directory, "it's $HOME.cjs"), `const fs = require('fs'), v8 = require('v8'); ${report}`)
     const own = `--max-semi-space-size=4 --require "./it's $HOME.cjs"`
-    const { variables, threads } = await start('meta', { NODE_OPTIONS: own, UV_THREADPOOL_SIZE: '40' })
+    const { variables, threads } = await start('meta', {
+      NODE_OPTIONS: own,
+      UV_THREADPOOL_SIZE: '40',
+      MALLOC_ARENA_MAX: '8',
+    })
+    expect(variables).to.include('MALLOC_ARENA_MAX=8')
     expect(variables).to.include.members([`NODE_OPTIONS=--max-semi-space-size=32 ${own}`, 'UV_THREADPOOL_SIZE=40'])
     expect(threads).to.be.greaterThan(40)
     const alone = ['--max-semi-space-size=4', '-p', 'String(v8.getHeapStatistics().heap_size_limit)']

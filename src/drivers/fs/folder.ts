@@ -5,7 +5,22 @@ import { dirname, join } from 'node:path'
 import { fileError, systemCode } from '../../model/disks/file-errors.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { FileReader, FileWriter, Folder, FolderEntry } from '../../ports/folder.ts'
+import { youngCollector } from '../system/young-collector.ts'
 import { changeNames, syncDirectory } from './files.ts'
+
+const uncollectedBytesMax = 4 * 1024 * 1024
+let uncollectedBytes = 0
+
+/**
+ * Streaming a file makes many buffers and few other objects. V8 would collect them only after 64 MiB, and glibc would then
+ * keep that memory.
+ */
+function countBuffer(bytes: number): void {
+  uncollectedBytes += bytes
+  if (uncollectedBytes < uncollectedBytesMax) return
+  uncollectedBytes = 0
+  youngCollector()()
+}
 
 /** Resolves to undefined if `work` fails with that system error. */
 export function ignoring<T>(code: string, work: Promise<T>): Promise<T | undefined> {
@@ -36,6 +51,7 @@ async function openReader(file: string): Promise<FileReader> {
   const handle = await open(file, 'r')
   return {
     read: async (lengthMax) => {
+      countBuffer(lengthMax)
       const reading = handle.read(new Uint8Array(lengthMax), 0, lengthMax, null)
       const { buffer, bytesRead } = await withFileError(`read ${file}`, reading)
       return buffer.subarray(0, bytesRead)
@@ -53,7 +69,10 @@ async function createWriter(path: string, file: string): Promise<FileWriter> {
     throw error
   })
   return {
-    append: (bytes) => withFileError(`write ${file}`, handle.writeFile(bytes)),
+    append: (bytes) => {
+      countBuffer(bytes.length)
+      return withFileError(`write ${file}`, handle.writeFile(bytes))
+    },
     sync: () => withFileError(`sync ${file}`, handle.datasync()),
     close: () => withFileError(`close ${file}`, handle.close()),
   }

@@ -6,8 +6,8 @@
  */
 
 import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import type { ActivitySample } from './activity.ts'
+import { youngCollector } from './young-collector.ts'
 
 /** A shorter pause of the load releases nothing. */
 const afterIdleMs = 1500
@@ -24,20 +24,17 @@ export interface Heap {
   shrink(): void
 }
 
-let collect: ((options: { readonly type: 'minor' }) => void) | undefined
-
 /**
  * With these flags, a young collection starts an incremental, compacting one. A full collection in
  * one step would pause a meta leader for too long.
  */
 function shrink(): void {
   // This comes first. With the flags below, the new context would start the marking, and `collect` would finish it.
-  setFlagsFromString('--expose-gc')
-  collect ??= runInNewContext('gc') as typeof collect
+  const collect = youngCollector()
   setFlagsFromString('--optimize-for-size --stress-incremental-marking')
-  collect?.({ type: 'minor' })
+  collect()
   // On Node 20, optimizing for size also sets the size of the young generation of later threads.
-  setFlagsFromString('--no-expose-gc --no-optimize-for-size --no-stress-incremental-marking --max-semi-space-size=0')
+  setFlagsFromString('--no-optimize-for-size --no-stress-incremental-marking --max-semi-space-size=0')
 }
 
 const v8Heap: Heap = { residentBytes: () => process.memoryUsage.rss(), shrink }

@@ -35,6 +35,12 @@ export const heapFlags: readonly string[] = unlessLimited([
 /** With libuv's default of 4 threads, bulk reads delay the syncs that acknowledgements wait for. */
 const ioThreads = '16'
 
+/**
+ * glibc gives each thread an arena, up to eight for each core, and each keeps the memory of its busiest moment. On two
+ * cores, a storage node held 108 MiB of free memory in them. bin/holdfast repeats the value.
+ */
+const mallocArenas = '2'
+
 /** Huge pages for write buffers: see src/drivers/fs/aligned-memory.ts. */
 const hugePages = 'glibc.malloc.hugetlb=1'
 
@@ -52,6 +58,7 @@ export function nodeSettings(
       ' ',
     ),
     UV_THREADPOOL_SIZE: own('UV_THREADPOOL_SIZE')[0] ?? ioThreads,
+    MALLOC_ARENA_MAX: own('MALLOC_ARENA_MAX')[0] ?? mallocArenas,
     ...(kind === 'storage' ? { GLIBC_TUNABLES: [hugePages, ...own('GLIBC_TUNABLES')].join(':') } : {}),
   }
 }

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { fileError, systemCode } from '../../model/disks/file-errors.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { FileReader, FileWriter, Folder, FolderEntry } from '../../ports/folder.ts'
-import { youngCollector } from '../system/young-collector.ts'
+import { collectYoung } from '../system/collector.ts'
 import { changeNames, syncDirectory } from './files.ts'
 
 const uncollectedBytesMax = 4 * 1024 * 1024
@@ -19,7 +19,7 @@ function countBuffer(bytes: number): void {
   uncollectedBytes += bytes
   if (uncollectedBytes < uncollectedBytesMax) return
   uncollectedBytes = 0
-  youngCollector()()
+  collectYoung()
 }
 
 /** Resolves to undefined if `work` fails with that system error. */

@@ -17,6 +17,7 @@ import { copyTables } from './copy-tables.ts'
 import { LevelFlusher } from './flush.ts'
 import { Lookups } from './lookups.ts'
 import { memoryOptions } from './memory.ts'
+import { countNativeGarbage, reservedEntryBytes } from './native-garbage.ts'
 import { repairLevel } from './repair.ts'
 import { findCorruption } from './corruption-scan.ts'
 import { UncheckedTables } from './tables/unchecked.ts'
@@ -56,9 +57,11 @@ async function* iterateLevel(
   check: ScanCheck | undefined,
 ): AsyncGenerator<KvEntry> {
   const iterator = db.iterator(rangeOptions(range, snapshot))
+  const atOnce = range.atOnce ?? iterateBatch
+  let lastBytes = 0
   try {
     for (;;) {
-      const entries = await guard(`read store ${name}`, () => iterator.nextv(range.atOnce ?? iterateBatch))
+      const entries = await guard(`read store ${name}`, () => iterator.nextv(atOnce))
       const isAtLimit = entries.length === 0 && iterator.count === range.limit
       if (check !== undefined && !isAtLimit)
         await guard(`read store ${name}`, () =>
@@ -68,10 +71,12 @@ async function* iterateLevel(
           ),
         )
       if (entries.length === 0) return
+      lastBytes = entries.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0)
       for (const [key, value] of entries) yield { key, value: value ?? emptyBytes }
     }
   } finally {
     await iterator.close()
+    countNativeGarbage(lastBytes + reservedEntryBytes * Math.min(atOnce, iterator.limit))
   }
 }
 
@@ -99,11 +104,14 @@ async function guard<T>(doing: string, work: () => Promise<T>): Promise<T> {
  */
 async function writeBatch(db: Database, operations: readonly KvOperation[], sync: boolean): Promise<void> {
   const batch = db.batch()
+  let bytes = 0
   for (const operation of operations) {
+    bytes += operation.key.length + (operation.type === 'put' ? operation.value.length : 0)
     if (operation.type === 'put') batch.put(operation.key, operation.value)
     else batch.del(operation.key)
   }
   await batch.write({ sync })
+  countNativeGarbage(bytes)
 }
 
 /** The package's types leave these methods out. */

@@ -7,7 +7,7 @@
 
 import { setFlagsFromString } from 'node:v8'
 import type { ActivitySample } from './activity.ts'
-import { youngCollector } from './young-collector.ts'
+import { startCollection } from './collector.ts'
 
 /** A shorter pause of the load releases nothing. */
 const afterIdleMs = 1500
@@ -24,17 +24,11 @@ export interface Heap {
   shrink(): void
 }
 
-/**
- * With these flags, a young collection starts an incremental, compacting one. A full collection in
- * one step would pause a meta leader for too long.
- */
+/** With this flag, the collection also compacts the heap. */
 function shrink(): void {
-  // This comes first. With the flags below, the new context would start the marking, and `collect` would finish it.
-  const collect = youngCollector()
-  setFlagsFromString('--optimize-for-size --stress-incremental-marking')
-  collect()
+  startCollection('optimize-for-size')
   // On Node 20, optimizing for size also sets the size of the young generation of later threads.
-  setFlagsFromString('--no-optimize-for-size --no-stress-incremental-marking --max-semi-space-size=0')
+  setFlagsFromString('--max-semi-space-size=0')
 }
 
 const v8Heap: Heap = { residentBytes: () => process.memoryUsage.rss(), shrink }

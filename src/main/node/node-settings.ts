@@ -37,7 +37,7 @@ const ioThreads = '16'
 
 /**
  * glibc gives each thread an arena, up to eight for each core, and each keeps the memory of its busiest moment. On two
- * cores, a storage node held 108 MiB of free memory in them. bin/holdfast repeats the value.
+ * cores, a meta node held 33 MiB of free memory in them. bin/holdfast repeats the value.
  */
 const mallocArenas = '2'
 

@@ -25,6 +25,7 @@ export interface FileReader {
 export interface FileWriter {
   /** The bytes survive the end of the process. Before `sync`, a power failure may lose or damage any of them. */
   append(bytes: Uint8Array): Promise<void>
+  /** Rejects if the file no longer has its name, because no reader would find the bytes. */
   sync(): Promise<void>
   close(): Promise<void>
 }

@@ -1,9 +1,9 @@
 /** The `Folder` port on a real directory. Only the owner can read what it creates. */
 
-import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileError, systemCode } from '../../model/disks/file-errors.ts'
-import { isStoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { FileReader, FileWriter, Folder, FolderEntry } from '../../ports/folder.ts'
 import { collectYoung } from '../system/collector.ts'
 import { changeNames, syncDirectory } from './files.ts'
@@ -60,6 +60,13 @@ async function openReader(file: string): Promise<FileReader> {
   }
 }
 
+async function syncNamed(handle: FileHandle, file: string): Promise<void> {
+  await handle.datasync()
+  const [opened, named] = await Promise.all([handle.stat(), ignoring('ENOENT', stat(file))])
+  if (named?.ino !== opened.ino || named.dev !== opened.dev)
+    throw new StoreError('IO', `sync ${file}: the file was deleted, moved or replaced`)
+}
+
 async function createWriter(path: string, file: string): Promise<FileWriter> {
   await ignoring('EEXIST', mkdir(path, { mode: 0o700 }))
   await syncDirectory(dirname(path))
@@ -73,7 +80,7 @@ async function createWriter(path: string, file: string): Promise<FileWriter> {
       countBuffer(bytes.length)
       return withFileError(`write ${file}`, handle.writeFile(bytes))
     },
-    sync: () => withFileError(`sync ${file}`, handle.datasync()),
+    sync: () => withFileError(`sync ${file}`, syncNamed(handle, file)),
     close: () => withFileError(`close ${file}`, handle.close()),
   }
 }

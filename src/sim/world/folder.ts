@@ -133,6 +133,7 @@ export class SimFolder {
           throw error
         })
         if (file.hasFailedSync !== true) file.syncedBytes = Math.max(file.syncedBytes, covered)
+        if (this.#files.get(name) !== file) throw new StoreError('IO', `sync ${name}: the file was deleted or replaced`)
       },
       close: async () => {},
     }

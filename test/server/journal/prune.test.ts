@@ -3,6 +3,21 @@
 import assert from 'node:assert/strict'
 import { onMachine } from './kit.ts'
 
+describe('a journal whose open file is deleted by another program', () => {
+  it(
+    'starts again, so that a restore has every change',
+    onMachine({}, async (machine, cluster) => {
+      await machine.put(3)
+      await machine.assertCurrent()
+      for (const name of machine.names('.hfj')) machine.disks[0]!.backups.replace(name, undefined)
+      await machine.put(3)
+      await cluster.sleep(30_000)
+      await machine.put(3)
+      await machine.assertCurrent()
+    }),
+  )
+})
+
 describe('pruning on a disk that keeps only its newest backup', () => {
   it(
     'keeps the open file of a journal that is behind that backup',

@@ -9,6 +9,7 @@ import type { Socket } from 'node:net'
 import type { StoreError } from '../../model/errors.ts'
 import type { DuplexCodec, FrameStream } from '../net/duplex.ts'
 import { writeNow } from '../net/sockets.ts'
+import { limitTlsWrites } from '../net/tls-writes.ts'
 import { limits } from '../../model/limits.ts'
 import type { BulkCodec, Method } from '../../ports/net.ts'
 import { every } from '../system/shared-timer.ts'
@@ -107,6 +108,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
   /** Attaches the socket, whose reads must go to `reader`. `repeat` is for tests. */
   attach(socket: Socket, repeat: typeof every = every): void {
     this.#socket = socket
+    if (this.#isBulk) limitTlsWrites(socket)
     this.#stopProbes = repeat(probeMs, () => this.#onInterval(socket))
     socket.on('error', () => undefined) // 'close' follows
     socket.once('close', () => {

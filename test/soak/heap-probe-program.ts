@@ -4,11 +4,11 @@
  * Under the soak's load, V8 itself collects the old generation as rarely as twice an hour. Until then, garbage looks like a leak.
  */
 
-import { renameSync, writeFileSync } from 'node:fs'
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
+import { startCollection } from '../../src/drivers/system/collector.ts'
 
 const everyMs = 30_000
 /** Each machine has its own /run and its own pids. sampler.ts reads this file. */
@@ -19,19 +19,23 @@ function report(text: string): void {
   renameSync(`${path}.new`, path)
 }
 
-let collect: ((options: { readonly type: 'minor' }) => void) | undefined
+const pageKiB = 256
+const anonymousMapping = /^(\w+)-\w+ rw-p 0+ 00:00 0 *\nSize: +(\d+) kB\n(?:.*\n)*?Rss: +(\d+)/gm
 
 /**
- * Starts an incremental full collection, as src/drivers/system/idle-memory.ts does. One in a single step costs a meta
- * node on a busy host its leadership. The flags are set only for a moment, because V8 rejects a code cache that was made
- * with other flags.
+ * Node.js 24 keeps empty heap pages resident for reuse, and leaves them out of its statistics. Each page is an aligned
+ * mapping of its own. The result includes the small heaps of other threads.
  */
-function startCollection(): void {
-  setFlagsFromString('--expose-gc')
-  collect ??= runInNewContext('gc') as typeof collect
-  setFlagsFromString('--stress-incremental-marking')
-  collect?.({ type: 'minor' })
-  setFlagsFromString('--no-expose-gc --no-stress-incremental-marking')
+function pooledBytes(): number {
+  let bytes = 0
+  for (const [, start, sizeKiB, residentKiB] of readFileSync('/proc/self/smaps', 'latin1').matchAll(anonymousMapping)) {
+    const isPage = Number(sizeKiB) === pageKiB && Number.parseInt(start!, 16) % (pageKiB * 1024) === 0
+    if (isPage) bytes += Number(residentKiB) * 1024
+  }
+  for (const space of getHeapSpaceStatistics()) {
+    if (['new_space', 'old_space', 'trusted_space'].includes(space.space_name)) bytes -= space.physical_space_size
+  }
+  return Math.max(0, bytes)
 }
 
 const observer = new PerformanceObserver((list) => {
@@ -39,11 +43,12 @@ const observer = new PerformanceObserver((list) => {
   if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return
   observer.disconnect()
   const heap = getHeapStatistics()
-  report([process.memoryUsage.rss(), heap.total_physical_size, heap.used_heap_size].join())
+  report([process.memoryUsage.rss(), heap.total_physical_size, heap.used_heap_size, pooledBytes()].join())
 })
 
 function probe(): void {
   observer.observe({ entryTypes: ['gc'] })
+  // A collection in a single step costs a meta node on a busy host its leadership.
   startCollection()
 }
 

@@ -8,6 +8,8 @@ import { diskMiB, diskPaths, isHealthy, type Process, type Sites } from './sites
 
 const MiB = 2 ** 20
 
+type Report = [resident: number, heap: number, live: number, pooled: number]
+
 interface Usage {
   /** Only the resident memory until the first report of heap-probe-program.ts. */
   readonly memory: [Resource, number][]
@@ -26,12 +28,13 @@ function openFilesOf(pid: number): string[] {
 
 function memoryOf(report: string): Usage['memory'] {
   if (report === '') return []
-  const [resident, heap, live] = report.split(',').map((bytes) => Number(bytes) / MiB) as [number, number, number]
+  const [resident, heap, live, pooled] = report.split(',').map((bytes) => Number(bytes) / MiB) as Report
   const unused = Math.max(0, heap - live)
   return [
-    ['memory MiB', resident - unused],
+    ['memory MiB', resident - unused - pooled],
     ['live heap MiB', live],
     ['unused heap MiB', unused],
+    ['pooled heap MiB', pooled],
   ]
 }
 

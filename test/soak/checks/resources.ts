@@ -25,6 +25,8 @@ const rules = {
   'live heap MiB': { ceiling: oldHeapMiB, rise: 12, step: 2 },
   /** V8 doubles its young generation whenever a process gets busier, up to two semi-spaces of 32 MiB (node-settings.ts). */
   'unused heap MiB': { ceiling: 128 },
+  /** The unused pages that V8 no longer counts as its heap, and the heaps of other threads. */
+  'pooled heap MiB': { ceiling: 128 },
   'file descriptors': { ceiling: 256, rise: 24, step: 2 },
   /** The mean used space of a machine's data disks. The rise is a disk's reserve. */
   'disk MiB': { rise: 64, step: 8 },

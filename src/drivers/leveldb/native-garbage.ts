@@ -1,5 +1,5 @@
 /**
- * Bounds the memory of closed iterators and batches. The addon frees it only in a full collection, and does not report its
+ * Bounds the memory of closed iterators and batches. The addon frees it only in a garbage collection, and does not report its
  * size to V8. Left alone, 12,000 short scans kept 470 MiB.
  */
 

@@ -8,10 +8,13 @@ import { listJournals } from '../../../src/server/journal/stored.ts'
 import { until } from '../processes.ts'
 import type { TestMachine } from './machines.ts'
 
-/** Waits until the journal on the machine's disk has all that is committed now. */
+/** Waits until a backup and its journal on the machine's disk have all that is committed now. A new machine is ready earlier. */
 export async function untilJournaled(machine: TestMachine): Promise<void> {
   const { meta } = await machine.withStore((store) => store.admin.status())
   const index = meta.find(({ role }) => role === 'leader')!.applied
   const disk = new BackupDisk({ clock: createNodeClock(), hasher: await createXxHasher() }, diskDirectory(machine.disk))
-  await until('the journal is current', async () => (await listJournals(disk)).some(({ end }) => end.index >= index))
+  await until('the journal is current', async () => {
+    const backedUp = Math.max(...(await disk.list()).map((backup) => backup.index))
+    return (await listJournals(disk)).some(({ startIndex, end }) => startIndex <= backedUp && end.index >= index)
+  })
 }

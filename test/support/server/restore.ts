@@ -6,6 +6,7 @@ import { expect } from 'chai'
 import { type Ended, until } from '../processes.ts'
 import { adviceIn } from './advice.ts'
 import { putMore } from './file-damage.ts'
+import { untilJournaled } from './journal.ts'
 import { expectStored, type TestMachine } from './machines.ts'
 
 export function loseMeta(...machines: readonly TestMachine[]): void {
@@ -46,6 +47,7 @@ export async function leaveOneBehind(a: TestMachine, b: TestMachine, c: TestMach
   await untilMembers(a, 3)
   await a.s3('PUT', '/photos')
   await putMore(a, keys, 2)
+  await Promise.all([a, b, c].map(untilJournaled))
   await c.stop()
   await putMore(a, keys, 20)
   await Promise.all([a.stop(), b.stop()])

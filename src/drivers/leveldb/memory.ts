@@ -1,4 +1,4 @@
-/** The sizes of a store's write buffer and block cache. */
+/** The sizes of a store's write buffer and block caches. */
 
 const MiB = 1024 * 1024
 
@@ -9,6 +9,11 @@ export function memoryOptions(writeBufferBytes: number = 8 * MiB): { cacheSize: 
   return process.env[smallVariable] === 'on'
     ? { cacheSize: MiB, writeBufferSize: Math.min(MiB, writeBufferBytes) }
     : { cacheSize: 16 * MiB, writeBufferSize: writeBufferBytes }
+}
+
+/** The cache of tables/reader.ts, which bypasses that of LevelDB. */
+export function verifiedBlockBytesMax(): number {
+  return process.env[smallVariable] === 'on' ? MiB : 32 * MiB
 }
 
 /** For a thread that inherits no variables. */

@@ -15,13 +15,13 @@ import {
   trailerBytes,
   verifiedBlock,
 } from '../check.ts'
+import { verifiedBlockBytesMax } from '../memory.ts'
 import { type BlockEntry, BlockSearch, mayHold } from './blocks.ts'
 import type { Table } from './levels.ts'
 
 const MiB = 1024 * 1024
 /** For indexes and filters, which take about 3 % of the tables that are read. */
 const headBytesMax = 192 * MiB
-const blockBytesMax = 32 * MiB
 
 /** Keeps what was used in the current or the previous half of its budget. */
 class Cache<Key, Value> {
@@ -74,7 +74,7 @@ export class TableReader {
   readonly #pathOf: (table: Table) => string
   readonly #search = new BlockSearch()
   readonly #heads = new Cache<number, Head>(headBytesMax, ({ index, filters }) => index.length + (filters?.length ?? 0))
-  readonly #blocks = new Cache<string, Uint8Array>(blockBytesMax, ({ length }) => length)
+  readonly #blocks = new Cache<string, Uint8Array>(verifiedBlockBytesMax(), ({ length }) => length)
   readonly #scratch = new Uint8Array(256 * 1024)
 
   constructor(pathOf: (table: Table) => string) {

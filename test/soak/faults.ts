@@ -59,6 +59,12 @@ async function unplugged({ sites }: Target, { machine }: Service, during: () => 
   await sites.network.plug(machine, 'in')
 }
 
+async function pause(target: Target, processes: readonly Process[]): Promise<void> {
+  send(processes, 'SIGSTOP')
+  await target.hold()
+  send(processes, 'SIGCONT')
+}
+
 export const faults = {
   'kill-meta': killOne('meta'),
   'kill-storage': killOne('storage'),
@@ -136,12 +142,13 @@ export const faults = {
     },
   },
   'silent-machine': { inject: (target) => unplugged(target, target.victim, () => target.hold()) },
-  'pause-machine': {
-    async inject(target) {
-      const { processes } = target.victim
-      send(processes, 'SIGSTOP')
-      await target.hold()
-      send(processes, 'SIGCONT')
+  'pause-machine': { inject: (target) => pause(target, target.victim.processes) },
+  /** The replicators and archivers of the other machines hang, which leaves their jobs to the victim. */
+  'take-over-jobs': {
+    inject(target) {
+      const others = target.sites.servers.flatMap((server) => (server === target.victim ? [] : server.processes))
+      const workers = others.filter(({ command }) => command === 'replicator' || command === 'archiver')
+      return pause(target, workers)
     },
   },
   'cut-second-site': { inject: (target) => unplugged(target, target.sites.second, () => target.hold()) },
@@ -184,7 +191,7 @@ export const faultKinds = Object.keys(faults) as FaultKind[]
 /** These spare no process of their kind. They come once and at the start, so that a leak has time to show. */
 export const openingFaults: readonly FaultKind[] = ['roll', 'kill-nbd']
 /** These fill the buffers of repair, decoding and catching up, which must happen in the warm-up. */
-const warmingFaults: readonly FaultKind[] = ['replace-disk', 'silent-machine', 'cut-second-site']
+const warmingFaults: readonly FaultKind[] = ['replace-disk', 'silent-machine', 'take-over-jobs', 'cut-second-site']
 
 /** After those, each of `kinds` comes once in a random order, again and again. */
 export function* faultOrder(kinds: readonly FaultKind[], random: Prng): Generator<FaultKind, void> {
@@ -197,6 +204,8 @@ export function* faultOrder(kinds: readonly FaultKind[], random: Prng): Generato
 
 /** The meta leader's machine is the victim more often than the others. */
 export function victimOf(kind: FaultKind, sites: Sites, leader: string, spared: Server, random: Prng): Server {
+  // Its processes are judged over the whole run. A standby would fill its buffers only at its first job.
+  if (kind === 'take-over-jobs') return spared
   const { isFatal }: Fault = faults[kind]
   const allowed = sites.servers.filter((server) => !isFatal || server !== spared)
   const weighted = [...allowed, ...allowed.filter(({ address }) => leader.startsWith(`${address}:`))]

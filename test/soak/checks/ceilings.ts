@@ -3,7 +3,7 @@
  * The numbers repeat those of the source on purpose, so that a larger buffer does not raise a ceiling unnoticed.
  */
 
-/** Node.js, its libraries and compiled code. docs/PERFORMANCE.md has 123 MiB for a new store, with its heap. */
+/** Node.js, its libraries and compiled code. docs/PERFORMANCE.md has about 120 MiB for a new store, with its heap. */
 const runtime = 96
 /** `--initial-old-space-size`. No full collection runs below it. */
 export const oldHeapMiB = 96

@@ -389,9 +389,11 @@ describe('storage node', () => {
       const { meta } = world
       meta.stream?.send({ order: 5, term: 1, deadlineMs: 10_000, delete: { disk: 1, generation: 1, ids: [80, 81] } })
       await until(() => deleted !== undefined, 'the disk is at it')
-      const before = meta.attaches
+      const before = meta.received.length
       meta.stream?.destroy(new StoreError('NOT_LEADER', 'another one leads'))
-      await until(() => meta.attaches > before && meta.received.at(-1)?.heartbeat !== null, 'the node attached again')
+      await until(() => meta.received.slice(before).some(({ register }) => register), 'the node has registered again')
+      const beats = meta.heartbeats().length
+      await until(() => meta.heartbeats().length > beats, 'the new stream has a heartbeat')
       const copy = { disk: 1, chunk: 81, length: 1000, root: new Uint8Array(8), sources: [] }
       expect((await meta.order({ copy })).code).equal('OVERLOADED')
       deleted?.()

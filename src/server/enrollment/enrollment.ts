@@ -35,13 +35,10 @@ const settleMsMax = 5000
 const checkEveryMs = 600_000
 /** The leader's list of servers is current until its next answer is overdue. */
 const presentMs = pollMs + 1000
-/** The machine is removed, revoked, unknown, a clone or recorded elsewhere, or has metadata that the cluster has lost. */
-const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'PERMISSION_DENIED',
-  'NOT_FOUND',
-  'ALREADY_EXISTS',
-  'DATA_LOST',
-])
+/** After a restore, the machine may be unknown, or have metadata that the cluster has lost. */
+const restoreCodes: readonly ErrorCode[] = ['NOT_FOUND', 'DATA_LOST']
+/** The machine may also be removed, revoked, a clone or recorded elsewhere. */
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([...restoreCodes, 'PERMISSION_DENIED', 'ALREADY_EXISTS'])
 
 interface PollParts {
   readonly link: LeaderLink
@@ -101,6 +98,8 @@ function isEqual(a: unknown, b: unknown): boolean {
 export class Enrollment {
   /** `follow` has ended because the cluster has another address for this machine. The next start records this one. */
   mustMove = false
+  /** `follow` has ended because of the leader at this address, whose cluster may have been restored. */
+  refusedBy: string | undefined
   readonly #env: EnrollmentEnv
   readonly #files: MachineFiles
   readonly #key: MachineKey
@@ -255,6 +254,7 @@ export class Enrollment {
           this.#present = undefined
           if (waiting.aborted) continue
           const error = asStoreError(cause, 'follow the cluster')
+          if (restoreCodes.includes(error.code)) this.refusedBy = link.lastAsked
           if (finalCodes.has(error.code) || brokenAssertionIn(error)) throw error
           task.failed(error)
           reports.reset()

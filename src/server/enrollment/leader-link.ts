@@ -46,6 +46,8 @@ function isOfNode({ code }: StoreError): boolean {
 
 export class LeaderLink {
   readonly ca: string
+  /** The node whose reply or error ended the last `checkIn`. */
+  lastAsked: string | undefined
   readonly #clock: Clock
   readonly #net: NetClient
   /** The node that answered last. */
@@ -72,6 +74,7 @@ export class LeaderLink {
     for (let address = waiting.shift(); address !== undefined; address = waiting.shift()) {
       if (asked.has(address)) continue
       asked.add(address)
+      this.lastAsked = address
       try {
         const reply = await this.exchange(address, make, signal)
         this.#leader = address

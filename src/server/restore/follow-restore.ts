@@ -7,13 +7,14 @@
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
-import { isStoreError } from '../../model/errors.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { DataDirectory } from '../directories.ts'
 import type { Enrollment } from '../enrollment/enrollment.ts'
 import { MachineFiles } from '../enrollment/files.ts'
 import { LeaderLink, type SignedRequest } from '../enrollment/leader-link.ts'
+import { isOutage } from '../enrollment/outage.ts'
 import type { EnrollmentEnv, MachineKey } from '../enrollment/ports.ts'
 import { checkNotOutdated, metaIdentity, metaName, moveMetaAside } from '../member/meta-directory.ts'
 import type { SavedState } from '../start/saved-state.ts'
@@ -21,6 +22,7 @@ import { OldDirectory } from './old-directory.ts'
 import { forgottenAt } from './restore-machine.ts'
 
 type News = holdfast.v1.RestoreStatus
+type Answer = Promise<holdfast.v1.CheckInReply>
 
 const pollMs = 5000
 /** A copy of a machine can check in while the machine itself is restored, so the question is still asked now and then. */
@@ -33,7 +35,7 @@ export interface FollowerParts {
   readonly env: EnrollmentEnv
   readonly data: DataDirectory
   readonly state: Pick<SavedState, 'current' | 'update'>
-  readonly enrollment: Pick<Enrollment, 'assignment' | 'presentServers'>
+  readonly enrollment: Pick<Enrollment, 'assignment' | 'presentServers' | 'refusedBy'>
   readonly say: (line: string) => void
   /** Creates a token at these members with the machine's own credentials, and joins with it. No node is running. */
   rejoin(addresses: readonly string[]): Promise<void>
@@ -72,9 +74,10 @@ export class RestoreFollower {
       const [outcome] = await Promise.allSettled([machine.run(running).finally(() => ended.abort())])
       let news = await watching
       if (outcome.status === 'rejected') news ??= await this.#explain(outcome.reason, link, before, signal)
-      if (news === undefined || signal.aborted) return false
+      if (signal.aborted) return false
+      if (news === undefined) return outcome.status === 'rejected'
       const isOutdated = ((await this.#ownIncarnation()) ?? 0) < news.incarnation && !(await data.isEmpty(metaName))
-      await this.#follow(news, isOutdated ? await moveMetaAside(data, 'before-restore') : undefined)
+      await this.#follow(news, isOutdated ? await moveMetaAside(data, 'before-restore') : undefined, signal)
       return true
     } finally {
       stopListening()
@@ -82,10 +85,24 @@ export class RestoreFollower {
     }
   }
 
-  /** A restored cluster may refuse the machine or its meta node before the next question is due. Rejects unless it can follow. */
-  async #explain(failure: unknown, link: LeaderLink, before: number | undefined, signal: AbortSignal): Promise<News> {
-    const { state } = this.#parts
-    const news = await this.#ask(link, signal).catch(() => undefined)
+  /**
+   * A restored cluster may refuse the machine or its meta node before the next question is due. Rejects unless it can follow.
+   * Resolves to undefined if the leader that refused it has gone, as that of `--restore` does after a moment.
+   */
+  async #explain(
+    failure: unknown,
+    link: LeaderLink,
+    before: number | undefined,
+    signal: AbortSignal,
+  ): Promise<News | undefined> {
+    const { state, enrollment, say } = this.#parts
+    const { refusedBy } = enrollment
+    const answers = refusedBy === undefined ? [] : [link.exchange(refusedBy, this.#question, signal)]
+    if (answers.length > 0 && (await this.#latestOf(answers)) === undefined && !this.#isRefused) {
+      say(`the leader at ${refusedBy} has refused this machine and no longer answers, so the machine starts again`)
+      return undefined
+    }
+    const news = await this.#ask(link, signal, answers).catch(() => undefined)
     if (news === undefined) throw failure
     if (await this.#mustRestart(news, state.current.incarnation ?? before)) return news
     if (await this.#isCovered(news).catch(() => false)) return news
@@ -134,19 +151,27 @@ export class RestoreFollower {
     }
   }
 
-  /** The answer of the leader with the highest cluster incarnation. */
-  async #ask(link: LeaderLink, signal: AbortSignal): Promise<News | undefined> {
-    const { clusterId, member, members } = this.#parts.enrollment.assignment
+  readonly #question = (): SignedRequest => ({
+    key: this.#key,
+    request: { clusterId: this.#parts.enrollment.assignment.clusterId, asksRestoreStatus: true },
+  })
+
+  async #ask(link: LeaderLink, signal: AbortSignal, earlier: readonly Answer[] = []): Promise<News | undefined> {
+    const { member, members } = this.#parts.enrollment.assignment
     const addresses = [
       ...new Set([...members.map(({ address }) => address), ...(this.#parts.state.current.servers ?? [])]),
     ]
-    const make = (): SignedRequest => ({ key: this.#key, request: { clusterId, asksRestoreStatus: true } })
     // Any other machine loses its leader as soon as the members follow.
-    const outcomes = await Promise.allSettled(
+    const answers =
       member === undefined
-        ? [link.checkIn(addresses, make, signal)]
-        : addresses.map((one) => link.exchange(one, make, signal)),
-    )
+        ? [link.checkIn(addresses, this.#question, signal)]
+        : addresses.map((one) => link.exchange(one, this.#question, signal))
+    return await this.#latestOf([...answers, ...earlier])
+  }
+
+  /** The answer of the leader with the highest cluster incarnation. */
+  async #latestOf(asked: readonly Answer[]): Promise<News | undefined> {
+    const outcomes = await Promise.allSettled(asked)
     this.#isRefused = outcomes.some(
       (one) => 'reason' in one && isStoreError(one.reason) && one.reason.code === 'INVALID_ARGUMENT',
     )
@@ -192,7 +217,7 @@ export class RestoreFollower {
     return true
   }
 
-  async #follow(news: News, aside: string | undefined): Promise<void> {
+  async #follow(news: News, aside: string | undefined, signal: AbortSignal): Promise<void> {
     const { state, say } = this.#parts
     const { incarnation } = news
     const members = news.members.map(({ id, address }) => ({ id, address }))
@@ -202,7 +227,10 @@ export class RestoreFollower {
     if (news.isUnknown) {
       // If this fails, a start with --join and a token joins again.
       await state.update({ refusal: 'unknown' })
-      await this.#parts.rejoin(members.map(({ address }) => address))
+      await this.#rejoin(
+        members.map(({ address }) => address),
+        signal,
+      )
     } else if (saved !== undefined) {
       const { member, ...rest } = saved.assignment
       const storageIds = news.isAdmitted ? news.storageIds : rest.storageIds
@@ -216,5 +244,24 @@ export class RestoreFollower {
       await this.#files.save({ ...saved, assignment, incarnation })
     }
     await state.update(forgottenAt(incarnation))
+  }
+
+  /** Waits without limit, because the operator may start the restored machine much later. */
+  async #rejoin(addresses: readonly string[], signal: AbortSignal): Promise<void> {
+    const { env, say } = this.#parts
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        return await this.#parts.rejoin(addresses)
+      } catch (cause) {
+        const error = asStoreError(cause, 'join it')
+        if (signal.aborted || !isOutage(error)) {
+          const problem = `the restored cluster does not know this machine (${error.message})`
+          const advice = `join again with --join ${addresses[0]} and a new server token`
+          throw new StoreError('NOT_FOUND', `${problem}: ${advice}`, { cause })
+        }
+        if (isFirst) say(`this machine waits for the restored cluster at ${addresses.join(', ')}: ${error.message}`)
+        await sleep(env.clock, pollMs, signal)
+      }
+    }
   }
 }

@@ -1,6 +1,5 @@
 /** Composes what a machine needs in order to follow a restore on another machine. */
 
-import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import { RestoreFollower } from '../../../server/restore/follow-restore.ts'
 import { enrollmentEnv } from '../../enrollment/compose.ts'
@@ -23,20 +22,15 @@ async function rejoin(
   const { host, port, webNames: s3Names, nodeListen: listenHost } = layout.addresses
   const { name, zone, storageIds, clusterId, member } = assignment
   const certificate = member && certificateOf(layout.settings, 'meta', member.id)
-  try {
-    const store = await (certificate
-      ? openStore({ meta, ca: certificate.ca, certificate }, { sessions: false })
-      : openAsAdmin(dir, meta))
-    const created = store.admin.tokens.create({ uses: 1, ttlMs: 600_000, signal })
-    await Promise.allSettled([created])
-    await store.close()
-    const { token } = await created
-    const request = { name, host, port, zone, s3Names, storageIds, clusterId }
-    await Enrollment.join(enrollmentEnv(dir), { address: meta[0] ?? '', token, request, listenHost, signal })
-  } catch (cause) {
-    const problem = `the restored cluster does not know this machine (${asStoreError(cause, 'join it').message})`
-    throw new StoreError('NOT_FOUND', `${problem}: join again with --join ${meta[0]} and a new server token`, { cause })
-  }
+  const store = await (certificate
+    ? openStore({ meta, ca: certificate.ca, certificate }, { sessions: false })
+    : openAsAdmin(dir, meta))
+  const created = store.admin.tokens.create({ uses: 1, ttlMs: 600_000, signal })
+  await Promise.allSettled([created])
+  await store.close()
+  const { token } = await created
+  const request = { name, host, port, zone, s3Names, storageIds, clusterId }
+  await Enrollment.join(enrollmentEnv(dir), { address: meta[0] ?? '', token, request, listenHost, signal })
 }
 
 export function composeFollower(

@@ -18,7 +18,6 @@ describe('holdfast server on an older copy of its data directory', function () {
     const one = machine('one')
     await one.start(['--init', '--single'], { HOLDFAST_BUCKETS: 'photos' })
     await putMore(one, keys, 3)
-    await untilJournaled(one)
     await one.stop()
     const putBack = copyAside(one.dir)
     await one.start()

@@ -59,7 +59,7 @@ export interface KeeperOptions {
   readonly large?: { readonly bytes: number; readonly intervalMs: number } | undefined
   /** Dispatch a `change` event when the machines or members have changed. A restore from an older backup would not know them. */
   readonly changes?: EventTarget | undefined
-  /** Called each time that the machine has a current backup. */
+  /** Called when the machine has a backup, and from cluster version 5 a journal that continues it. It may be called again. */
   readonly onReady?: (() => void) | undefined
 }
 
@@ -80,7 +80,7 @@ export async function runKeeper(env: KeeperEnv, options: KeeperOptions, signal: 
 type Settings = KeeperOptions & { readonly intervalMs: number }
 
 class Keeper {
-  /** Below cluster version 5, only a backup at the stop can reveal that the only member is rolled back afterwards. */
+  /** Set at the stop of an only member without a journal. Only a backup can then save its last changes, or reveal a rollback. */
   needsLastBackup = false
   readonly #env: KeeperEnv
   readonly #settings: Settings
@@ -98,6 +98,9 @@ class Keeper {
   /** The copies of the newest backup that this process has verified. */
   #copies: readonly StoredBackup[] = []
   #isHeld = false
+  #isOnlyMember = false
+  #wantsJournal = false
+  #hasBackup = false
   #firstInHold: StoredBackup | undefined
   /** No journal can stand in for the next backup. */
   #needsFull = false
@@ -118,7 +121,13 @@ class Keeper {
     this.#signal = signal
     this.#afterFailure = new Backoff({ firstMs: retryFirstMs, maxMs: Math.min(retryMaxMs, intervalMs) })
     this.#afterFlaw = new Backoff({ firstMs: retryFirstMs, maxMs: 2 * intervalMs })
-    const options = { admin: store.admin, machine, disks, onNeed: () => this.#wake.abort() }
+    const options = {
+      admin: store.admin,
+      machine,
+      disks,
+      onNeed: () => this.#wake.abort(),
+      onProgress: () => this.#tellReady(),
+    }
     this.#journals = member && new BackupJournals(env, { ...options, member, clusterId: member.clusterId }, signal)
   }
 
@@ -130,7 +139,11 @@ class Keeper {
       this.#isChanged = true
       this.#wake.abort()
     }
-    signal.addEventListener('abort', interrupt, { once: true })
+    const stop = (): void => {
+      this.needsLastBackup = this.#isOnlyMember && !(this.#wantsJournal && this.#isComplete)
+      interrupt()
+    }
+    signal.addEventListener('abort', stop, { once: true })
     this.#settings.changes?.addEventListener('change', interrupt, { signal })
     const task = taskOf(this.#env, 'back up the metadata', {
       coveredBy: ['BACKUP_STALE', 'DISK_FAILED', 'DELETES_HELD'],
@@ -156,6 +169,14 @@ class Keeper {
     await this.#round(taskOf(this.#env, 'back up the metadata at a stop'))
   }
 
+  get #isComplete(): boolean {
+    return !this.#wantsJournal || (this.#journals?.isContinued ?? true)
+  }
+
+  #tellReady(): void {
+    if (this.#hasBackup && this.#isComplete) this.#settings.onReady?.()
+  }
+
   /** The others may be rolled back while this machine runs. `status` can advise its journal only after a round. */
   async #watchHold(): Promise<void> {
     const signal = this.#signal
@@ -178,7 +199,8 @@ class Keeper {
         return found
       })
       this.#afterFailure.reset()
-      this.#settings.onReady?.()
+      this.#hasBackup = true
+      this.#tellReady()
       // Pruning resumes when the hold has ended.
       const waitMs = Math.min(Math.max(0, this.#dueMs - clock.monotonicMs()), this.#isHeld ? retryMaxMs : Infinity)
       if (flaw !== undefined) {
@@ -201,9 +223,10 @@ class Keeper {
   async #ensureBackup(): Promise<string | undefined> {
     const { store, machine, intervalMs } = this.#settings
     const status = await store.admin.status({ signal: this.#signal })
-    this.needsLastBackup = status.clusterVersion < historyVersion && status.meta.length === 1
+    this.#isOnlyMember = status.meta.length === 1
+    this.#wantsJournal = status.clusterVersion >= historyVersion
     // A journal must begin before the backup that it continues.
-    if (status.clusterVersion >= historyVersion) await this.#journals?.untilBegun()
+    if (this.#wantsJournal) await this.#journals?.untilBegun()
     const backups = await MachineBackups.open(status.clusterId, this.#disks, this.#journals)
     const standings = await this.#askStandings(status, backups)
     const known = status.lastBackup?.machines.find((one) => one.machine === machine)
@@ -213,7 +236,7 @@ class Keeper {
       ({ index, standing = 'contained' }) => index === known?.index && standing === 'contained',
     )
     const isDue = nowMs >= this.#dueMs
-    const large = status.clusterVersion >= historyVersion ? this.#largeCopies(recorded) : []
+    const large = this.#wantsJournal ? this.#largeCopies(recorded) : []
     this.#copies = large.length > 0 ? large : await backups.intactCopies(isDue ? [] : recorded, this.#copies)
     const [current] = this.#copies
     if (current !== undefined) await this.#journals?.resume(current, standings, large.length > 0)

@@ -56,7 +56,7 @@ export class MemberBackups implements Backups {
     return null
   }
 
-  /** Resolves when the disks have a current backup, or if this machine keeps none. */
+  /** Resolves when the disks have a backup and its journal, or if this machine keeps none. */
   ready(): Promise<void> {
     return this.#ready
   }

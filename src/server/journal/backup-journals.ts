@@ -27,6 +27,8 @@ interface Options extends Omit<JournalsOptions, 'onProgress'> {
   readonly machine: string
   /** `needsBackup` has become true. */
   onNeed(): void
+  /** `isContinued` may have become true. */
+  onProgress(): void
 }
 
 type JournalsEnv = DiskEnv & Pick<Env, 'entropy' | 'log'>
@@ -74,6 +76,11 @@ export class BackupJournals {
         writer.end.version > version ||
         writer.recentBytes > Math.max(bytes, replayBytesMin),
     )
+  }
+
+  /** True while a journal continues the backup, so that a restore would get the newest changes. */
+  get isContinued(): boolean {
+    return this.#writers.some((writer) => this.#continues(writer))
   }
 
   async untilBegun(): Promise<void> {
@@ -150,6 +157,7 @@ export class BackupJournals {
     const { needsBackup } = this
     if (needsBackup && !this.#hasAsked) this.#options.onNeed()
     this.#hasAsked = needsBackup
+    this.#options.onProgress()
     // Only a stop makes it reject.
     if (!this.#isReporting) this.#report().catch(() => undefined)
   }

@@ -1,8 +1,8 @@
 /**
  * Runs the nodes and services of a machine that has joined, and follows what the cluster assigns to it.
  *
- * Invariant: the backups stop after the gateways and storage nodes and before the meta node, so that they see the last
- * change that this machine has acknowledged.
+ * Invariants: an only member waits for its backups before it serves clients. The backups stop after the gateways and storage
+ * nodes and before the meta node, so that they see the last change that this machine has acknowledged.
  */
 
 import { withTimeout } from '../../base/async/timeout.ts'
@@ -13,6 +13,7 @@ import { type Assignment, type MachineNode, memberAddresses } from '../../model/
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { sleep } from '../../sdk/call/scope.ts'
+import { isOnlyMember } from '../member/meta-directory.ts'
 import type {
   Backups,
   Client,
@@ -75,6 +76,7 @@ export class Machine {
   readonly #parts: MachineParts
   readonly #options: MachineOptions
   readonly #stopping = new AbortController()
+  readonly #stopped = new Promise((resolve) => this.#stopping.signal.addEventListener('abort', resolve))
   readonly #tasks = new Set<Promise<void>>()
   /** The machine is ready when these are. */
   readonly #clients: Client[] = []
@@ -104,7 +106,7 @@ export class Machine {
     processes.watch({ onChange: () => this.#publish(), onDeath: (death) => this.#spawn(() => this.#onDeath(death)) })
     this.#spawn(async () => this.#parts.releases?.run(stopping))
     this.#spawn(() => this.#startAll())
-    if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve))
+    await this.#stopped
     this.#jobs?.stop.abort()
     await Promise.all([address?.handOver(), this.#atMost(slowMs, Promise.all(this.#tasks))])
     await processes.stopClients().finally(() => address?.close())
@@ -201,14 +203,24 @@ export class Machine {
     this.#publish()
     await this.#startStorage()
     this.#followBackups()
-    if (gatewayId !== undefined && services !== undefined) await this.#startServices(services, gatewayId)
+    const backedUp = isOnlyMember(this.#assignment) ? this.#untilBackedUp() : undefined
+    if (gatewayId !== undefined && services !== undefined) await this.#startServices(services, gatewayId, backedUp)
     await this.#untilReady()
     await reports.saveState().catch((error: unknown) => say(asStoreError(error, 'save the options').message))
-    await this.#atMost(backupsReadyMs, backups.ready())
+    await (backedUp ?? this.#atMost(backupsReadyMs, backups.ready()))
+    this.#stopping.signal.throwIfAborted()
     this.#isReady = true
     this.#parts.releases?.ready()
     this.#publish()
     await reports.ready(this.#stopping.signal)
+  }
+
+  /** Until then, the meta directory of an only member would have the only record of a write. */
+  async #untilBackedUp(): Promise<void> {
+    const { env, backups, say } = this.#parts
+    await withTimeout(env.clock, slowMs, Promise.race([backups.ready(), this.#stopped]), () =>
+      say(`the disks have no current backup of the metadata yet, and the start goes on; see ${this.#options.dir}/logs`),
+    )
   }
 
   /** An expired certificate is renewed as soon as the cluster answers. */
@@ -236,7 +248,7 @@ export class Machine {
     this.#hasStartedStorage = true
   }
 
-  async #startServices(services: Services, id: string): Promise<void> {
+  async #startServices(services: Services, id: string, backedUp: Promise<void> | undefined): Promise<void> {
     const { signal } = this.#stopping
     await this.#untilCertified({ role: 'gateway', id })
     await services.updateRootKey(signal)
@@ -245,7 +257,7 @@ export class Machine {
     // If the cluster is slow to answer, the start goes on and the file is applied later.
     const applied = services.applyFile(signal)
     this.#spawn(() => applied)
-    await this.#atMost(slowMs, applied)
+    await Promise.all([this.#atMost(slowMs, applied), backedUp])
     signal.throwIfAborted()
     this.#clients.push(services.startGateway(id))
     this.#console = services.startConsole(id)

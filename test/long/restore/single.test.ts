@@ -6,7 +6,6 @@ import { expect } from 'chai'
 import { httpOf, isLive } from '../../../src/main/local/node-http.ts'
 import { runCli, spawnCli, until } from '../../support/processes.ts'
 import { putMore } from '../../support/server/file-damage.ts'
-import { untilJournaled } from '../../support/server/journal.ts'
 import { testMachines, untilReady } from '../../support/server/machines.ts'
 import { loseMeta, succeeds, untilStored } from '../../support/server/restore.ts'
 
@@ -32,7 +31,6 @@ describe('long: the restore of a single process', () => {
     it(`keeps its nodes on loopback after the loss of its data directory, ${hasOptions ? 'with' : 'without'} options on its disk`, async () => {
       const a = machine('a')
       await putMore(a, keys, 5)
-      await untilJournaled(a)
       await a.stop()
       rmSync(a.dir, { recursive: true })
       if (!hasOptions) rmSync(join(a.disk, 'server.json'))

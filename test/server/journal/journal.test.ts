@@ -19,6 +19,34 @@ describe('the journal of a member', () => {
   )
 
   it(
+    'has begun when the machine is ready, although its meta node answers late',
+    onMachine({}, async (machine, cluster) => {
+      await machine.stop()
+      machine.disks[0]!.backups.wipe()
+      machine.hasFeed = false
+      const started = machine.start().then(() => machine.names('.hfj').length)
+      await cluster.sleep(8000)
+      assert.equal(machine.names('.hfb').length, 1)
+      machine.hasFeed = true
+      assert.ok((await started) > 0)
+    }),
+  )
+
+  it(
+    'is replaced by a backup at the stop of an only member, if it has never begun',
+    onMachine({}, async (machine, cluster) => {
+      await machine.stop()
+      machine.disks[0]!.backups.wipe()
+      machine.hasFeed = false
+      void machine.start()
+      await cluster.sleep(8000)
+      await machine.put(3)
+      await machine.stop()
+      assert.equal((await machine.replay()).applied.objects, 3)
+    }),
+  )
+
+  it(
     'loses under 2 s in a power failure under lasting load',
     onMachine({}, async (machine, cluster) => {
       const acknowledgedMs: number[] = []

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { encodeIdentity } from '../../../src/core/chunk/identity.ts'
 import { BackupDisk } from '../../../src/server/backups/disk.ts'
 import { type KeeperOptions, runKeeper } from '../../../src/server/backups/keep-backups.ts'
+import type { MemberLink } from '../../../src/server/journal/feed.ts'
 import { prepareMetadata } from '../../../src/server/metadata/prepare.ts'
 import { rebuildState, type RebuiltState } from '../../../src/server/metadata/rebuild-state.ts'
 import { simClock } from '../../../src/sim/world/clock.ts'
@@ -24,6 +25,8 @@ export class JournalMachine {
   readonly keys: string[] = []
   clusterId = ''
   intervalMs = 3_600_000
+  /** While this is false, no journal reaches the meta node. */
+  hasFeed = true
   large: KeeperOptions['large']
   readonly #env
   #stop = new AbortController()
@@ -54,7 +57,10 @@ export class JournalMachine {
     const identity = { diskId: 'd'.repeat(32), clusterId, nodeId: 's1', clusterIncarnation: 1 }
     const encoded = encodeIdentity(identity, (from, into, at) => simHasher.sumInto(from, into, at))
     for (const { files } of this.disks) files.replace('identity', encoded)
-    const member = { net: this.#env.net, address: this.meta.address, clusterId }
+    const net: MemberLink['net'] = {
+      open: (address, method) => this.#env.net.open(this.hasFeed ? address : '10.9.9.9:1', method),
+    }
+    const member = { net, address: this.meta.address, clusterId }
     const places = { data: this.data.port(this.#env.entropy), disks: this.disks.map((disk) => disk.diskPort()) }
     this.#stop = new AbortController()
     await new Promise<void>((onReady) => {

@@ -5,8 +5,14 @@ import { createNodeClock } from '../../../src/drivers/system/clock.ts'
 import { createJsonLog } from '../../../src/drivers/telemetry/log-json.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import { Machine, type MachineParts } from '../../../src/server/start/machine.ts'
+import type { Client } from '../../../src/server/start/ports.ts'
 
 const place = { host: '127.0.0.1', port: 7400, storageIds: ['a'] }
+const onlyMember = {
+  gatewayId: 'a',
+  member: { id: 'a', state: 'member' },
+  members: [{ id: 'a', address: '127.0.0.1:7400' }],
+}
 const real = createNodeClock()
 const clock: Clock = {
   monotonicMs: () => real.monotonicMs(),
@@ -15,16 +21,20 @@ const clock: Clock = {
 }
 
 /** Runs a machine until it is ready. Each call of its backups lasts until `pause` resolves. */
-async function stepsOf(pause: () => Promise<void>): Promise<string> {
+async function stepsOf(pause: () => Promise<void>, own: object = {}): Promise<string> {
   const steps: string[] = []
   const step = (name: string) => async (): Promise<void> => void steps.push(name)
   const nothing = async (): Promise<void> => undefined
+  const start = (title: string): Client => {
+    steps.push(title)
+    return { title, seeds: [], isReady: async () => true, replace: nothing }
+  }
   const stopping = new AbortController()
   const parts: MachineParts = {
     env: { clock, log: createJsonLog({ level: 'error' }) },
     say: (line) => steps.push(line),
     enrollment: {
-      assignment: { ...place, clusterId: 'c', name: 'a', role: 'server', zone: 'z', members: [] },
+      assignment: { ...place, clusterId: 'c', name: 'a', role: 'server', zone: 'z', members: [], ...own },
       sealedCaKey: undefined,
       recordedAddress: '127.0.0.1:7400',
       refreshSoon: () => undefined,
@@ -41,12 +51,17 @@ async function stepsOf(pause: () => Promise<void>): Promise<string> {
     processes: {
       watch: () => undefined,
       checkCertificate: nothing,
-      startStorage: (title) => {
-        steps.push('storage')
-        return { title, seeds: [], isReady: async () => true, replace: nothing }
-      },
+      startStorage: () => start('storage'),
       stopClients: step('stop storage'),
       stopAll: step('stop meta'),
+    },
+    services: {
+      updateRootKey: nothing,
+      createBuckets: nothing,
+      applyFile: nothing,
+      startGateway: () => start('gateway'),
+      startConsole: () => start('console'),
+      followJobs: async (_id, onOpen) => onOpen(),
     },
     reports: {
       publish: () => undefined,
@@ -68,5 +83,15 @@ describe('a machine', () => {
   it('starts and stops although its backups hang', async () => {
     const steps = await stepsOf(() => new Promise(() => undefined))
     expect(steps).to.equal('meta, storage, backups, ready, stop storage, stop meta')
+  })
+
+  it('opens the gateway of an only member after the first backup (history rule 7)', async () => {
+    const steps = await stepsOf(() => new Promise((resolve) => clock.after(5000, resolve)), onlyMember)
+    expect(steps).to.include('backups, backed up, gateway, console, ready')
+  })
+
+  it('opens that gateway with a warning if the backups hang', async () => {
+    const steps = await stepsOf(() => new Promise(() => undefined), onlyMember)
+    expect(steps).to.match(/backups, the disks have no current backup.*, gateway, console, ready/)
   })
 })

@@ -121,9 +121,15 @@ describe('storage node faults', () => {
     world.env = { ...world.env, clock: fastClock(() => speed) }
     const { address } = await world.readyNode('s1', { arenaBytes: 9 * MiB, metaSilenceMs: 200_000 })
     const client = new ChunkClient(world.env, address)
+    // On the fast clock, a slow admission would count as a stuck arena. Puts are admitted in order.
+    speed = 1
     client.stream.send({ request: 1, putBegin: { id: 60, length: 8 * MiB } })
     client.bytes(1, chunkBytes(MiB))
-    let request = 2
+    const small = chunkBytes(100)
+    client.put(2, { id: 62, ...world.sums(small) }, small)
+    await until(() => client.done.has(2), 'a later put is stored')
+    speed = 50
+    let request = 3
     await until(() => {
       client.stream.send({ request: request++, get: { id: 999 } })
       return client.answered(1)

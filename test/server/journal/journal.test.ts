@@ -38,7 +38,7 @@ describe('the journal of a member', () => {
       await machine.stop()
       machine.disks[0]!.backups.wipe()
       machine.hasFeed = false
-      void machine.start()
+      machine.start().catch(assert.ifError)
       await cluster.sleep(8000)
       await machine.put(3)
       await machine.stop()

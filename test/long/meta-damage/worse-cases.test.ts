@@ -2,6 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { metaStores } from '../../../src/main/node/meta-stores.ts'
@@ -136,10 +137,15 @@ describe('real processes: a server loses its whole Raft log', function () {
     const [a, b] = [machine('a'), machine('b')]
     await startCluster([a, b])
     for (const one of [b, a]) {
-      await putMore(a, keys, 5)
       // Only the journal still has the Raft configuration.
       await untilJournaled(one)
+      const [backups, older] = [join(one.disk, 'meta-backups'), machine.path(`${one.name}-backups`)]
+      await until('its journal is copied', () => cp(backups, older, { recursive: true }).then(() => true))
+      await putMore(a, keys, 5)
       await one.kill()
+      // With a complete journal, it would need no entry. It could then become the leader, and hold deletes.
+      rmSync(backups, { recursive: true })
+      renameSync(older, backups)
       damage(one, wholeLog, 'emptied')
       await one.start()
       await a.untilHealthy(2)

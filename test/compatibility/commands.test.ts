@@ -3,10 +3,10 @@
 import { expect } from 'chai'
 import { command, versionOf } from '../../src/core/meta/schema/commands.ts'
 import { newestVersion } from '../../src/model/version.ts'
-import { release010, release020, release030, release040 } from '../support/released.ts'
+import { release010, release020, release030, release040, release050 } from '../support/released.ts'
 import { commandsOf } from './random-commands.ts'
 
-const releases = [release010, release020, release030, release040]
+const releases = [release010, release020, release030, release040, release050]
 /** Only a later build writes these, and a cluster that has applied one does not return to 0.1.0. */
 const leavingVersionOne = ['raiseVersion', 'recovered']
 
@@ -19,6 +19,10 @@ describe('the Raft commands of released cluster versions', () => {
 
   it('have a release for each version below the newest', () => {
     expect(releases.length).to.be.at.least(newestVersion - 1)
+  })
+
+  it('include no command that needs a version above the newest', () => {
+    expect(current.filter(({ kind }) => versionOf(kind, false) > newestVersion)).to.deep.equal([])
   })
 
   for (const [at, unpack] of releases.entries()) {

@@ -4,7 +4,7 @@ import { Prng } from '../../src/base/prng.ts'
 import { ByteReader, type Schema } from '../../src/base/schema.ts'
 import type { Command } from '../../src/core/meta/schema/commands.ts'
 
-const tagMax = 1000
+const tagMax = 2000
 /** Few and small values, so that commands often name what exists. */
 const texts = ['', 'a', 'a', 'photos', 'n1']
 const numbers = [0, 0, 1, 1, 1, 2, 3]

@@ -124,3 +124,8 @@ export async function release030(): Promise<Release> {
 export async function release040(): Promise<Release> {
   return await unpack('holdfast-0.4.0.tar.br', brotliDecompressSync)
 }
+
+/** Version 0.5.0 (commit 67451e70), which knows cluster version 5. tools/pack-release.sh reproduces its fixture. */
+export async function release050(): Promise<Release> {
+  return await unpack('holdfast-0.5.0.tar.br', brotliDecompressSync)
+}

@@ -1,5 +1,5 @@
 /**
- * Cluster versions 3 and 4 behave the same in this build and in their releases: equal commands give equal replies, bytes and
+ * Cluster versions 3 to 5 behave the same in this build and in their releases: equal commands give equal replies, bytes and
  * digests. Both can therefore be members of one cluster, and a node can be rolled back.
  */
 
@@ -10,7 +10,7 @@ import type { StoredAttributes } from '../../../src/core/meta/schema/attributes.
 import { bucketKeys, documentRecord, noSettings } from '../../../src/core/meta/schema/bucket-settings.ts'
 import { type Command, decodeCommand, type Reply } from '../../../src/core/meta/schema/commands.ts'
 import { commandsOf, randomCommand } from '../../compatibility/random-commands.ts'
-import { type Release, release030, release040 } from '../../support/released.ts'
+import { type Release, release030, release040, release050 } from '../../support/released.ts'
 import { plain, type Released, replay, rows, stateMachineOf } from './released-apply.ts'
 import { type Body, bucket, pairingId, Site } from './replica/site.ts'
 import { play, step } from './walker.ts'
@@ -179,3 +179,5 @@ describe('cluster version 3 gives the same state, replies and digest in the rele
   describeVersion(3, release030))
 describe('cluster version 4 gives the same state, replies and digest in the release 0.4.0', () =>
   describeVersion(4, release040))
+describe('cluster version 5 gives the same state, replies and digest in the release 0.5.0', () =>
+  describeVersion(5, release050))

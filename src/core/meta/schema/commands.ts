@@ -363,8 +363,9 @@ export type AccessCommand = Extract<Command, { kind: keyof typeof accessCommands
 
 /** Commands of cluster version 4 have this tag or a higher one. */
 const versionFourTagMin = 300
-/** Version 4 is released, so a new command takes a tag from here on. */
 const versionFiveTagMin = 500
+/** Version 5 is released, so a new command takes a tag from here on. The first one also raises `newestVersion`. */
+const versionSixTagMin = 1000
 
 const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(accessCommands),
@@ -393,6 +394,7 @@ export function isAccessCommand(value: Command): value is AccessCommand {
  * recovery commands need no version there.
  */
 export function versionOf(kind: Command['kind'], recovered: boolean): number {
+  if (commands[kind].tag >= versionSixTagMin) return 6
   if (commands[kind].tag >= versionFiveTagMin) return 5
   if (commands[kind].tag >= versionFourTagMin) return 4
   if (versionThree.has(kind)) return securityVersion

@@ -22,6 +22,8 @@ export const launchedVariable = 'HOLDFAST_LAUNCHED'
 export const webhookSecretVariable = 'HOLDFAST_WEBHOOK_SECRET'
 /** The directory of the Unix sockets between the processes of one machine, or `off`. */
 export const socketDirectoryVariable = 'HOLDFAST_SOCKET_DIR'
+/** For the ageing test: `on` keeps the Raft log short, and lets pruning delete the archive's unused files after seconds. */
+export const smallLimitsVariable = 'HOLDFAST_SMALL_LIMITS'
 /** Variables that are not node options. */
 const otherVariables = [
   'HOLDFAST_LANE',
@@ -42,7 +44,7 @@ const otherVariables = [
   ...serverVariables,
 ]
 /** The tests and benchmarks read these, and the processes that they start inherit them. */
-const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR', 'HOLDFAST_SMALL_LEVELDB']
+const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR', 'HOLDFAST_SMALL_LEVELDB', smallLimitsVariable]
 
 /** `gc-grace` becomes `HOLDFAST_GC_GRACE`. */
 export function environmentName(option: string): string {

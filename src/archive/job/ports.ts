@@ -35,6 +35,8 @@ export interface ArchiverPorts {
   openFiles(access: ArchiveAccess, signal: AbortSignal): ArchiveFiles
   /** A folder of its own for each job and use. It is removed after the job. */
   scratch(job: Pick<Job, 'number'>, use: 'cache' | 'work'): Scratch
+  /** How long pruning keeps an unused file. Default a day. */
+  readonly pruneGraceMs?: number | undefined
   /** Without it, each rehearsal is reported as skipped. */
   readonly rehearse?: Rehearse | undefined
 }

@@ -101,7 +101,7 @@ class ArchiveTasks implements TaskBodies {
       await confirmLease()
       const { confirmedMs } = await admin.clockStatus({ signal })
       const options = { archive, keep: this.#spec.keep, protectedIds, confirmedMs, confirmLease, signal }
-      const { missingFiles, stopped } = await prune(this.#ports.env, options)
+      const { missingFiles, stopped } = await prune(this.#ports.env, { ...options, graceMs: this.#ports.pruneGraceMs })
       await this.#noteDamage(context, missingFiles)
       await this.#list(archive, context)
       // A rule can be added at any time. The check comes last, so that it stops no pruning.

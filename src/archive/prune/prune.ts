@@ -16,7 +16,7 @@ import type { Archive, ArchiveEnv, ListedPoint, PointList } from '../types.ts'
 import { type Mark, namesPerMark, readMarks, writeMark } from './marks.ts'
 import { Survey } from './survey.ts'
 
-const graceMs = 86_400_000
+const dayMs = 86_400_000
 const deletesAtOnce = 16
 const missingFilesMax = 10_000
 /** How far back a pass looks for a complete point that has all its files. Each try reads a table. */
@@ -28,6 +28,8 @@ export interface PruneOptions {
   /** The newest rehearsed point, and those that are being read. Consulted again after each `confirmLease`. */
   readonly protectedIds: ReadonlySet<string>
   readonly confirmedMs: number
+  /** How long a marked file stays. Default a day. */
+  readonly graceMs?: number | undefined
   /** Rejects unless the caller has held the job's lease since before the pass. */
   readonly confirmLease: () => Promise<void>
   readonly signal: AbortSignal
@@ -169,13 +171,14 @@ class Pass {
 
   /** Deletes before it marks, because a full store has no room for a mark. */
   async #sweep(marks: readonly Mark[]): Promise<string | undefined> {
+    const { graceMs = dayMs } = this.#options
     const { unused } = this.#survey
     const unmarked = new Map(unused)
     for (const { made, files } of marks) {
       const ageMs = agreedSpanMs(made, this.#now)
       if (ageMs >= graceMs) await this.#delete(files.flatMap((file) => unused.get(file) ?? []))
       // A mark with a date in the future would keep its files until then, so they get another.
-      if (ageMs > -graceMs) for (const file of files) unmarked.delete(file)
+      if (ageMs > -dayMs) for (const file of files) unmarked.delete(file)
     }
     for (const { name, files } of marks) {
       if (files.some((file) => this.#survey.isListed(file) && !this.#deleted.has(file))) continue
@@ -197,7 +200,7 @@ class Pass {
 
   /** Without a mark, the day counts from when the file was stored. No run leaves a file unnamed for that long. */
   async #makeRoom(): Promise<string | undefined> {
-    const beforeMs = Math.min(this.#now.confirmedMs, this.#now.storeMs) - graceMs
+    const beforeMs = Math.min(this.#now.confirmedMs, this.#now.storeMs) - dayMs
     await this.#delete([...this.#survey.unused.values()].filter(({ storedMs }) => storedMs <= beforeMs))
     if (this.#result.removedFiles > 0) return undefined
     return 'the store is full, and its unused files are locked or less than a day old: give it more space, or wait'

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { getRunner } from '../../archive/get/runner.ts'
 import type { ArchiverPorts } from '../../archive/job/ports.ts'
 import { archiveRunner } from '../../archive/job/runner.ts'
+import { smallLimitsVariable } from '../../config/environment.ts'
 import { zlibCompressor } from '../../drivers/archive/compressor.ts'
 import { openScratch } from '../../drivers/archive/scratch.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
@@ -19,6 +20,7 @@ export function archiverRunners(env: Env, directory: string, masterKeys: () => U
     masterKeys: async () => masterKeys(),
     openFiles,
     scratch: (job, use) => openScratch(join(directory, jobFolder(job), use)),
+    pruneGraceMs: process.env[smallLimitsVariable] === 'on' ? 5000 : undefined,
   }
   return {
     archive: archiveRunner({ ...ports, rehearse: rehearsalsIn(ports.env, directory) }),

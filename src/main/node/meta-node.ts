@@ -6,6 +6,7 @@
 
 import { stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
+import { smallLimitsVariable } from '../../config/environment.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import { filesystemId, hostName, machineId } from '../../drivers/system/machine-id.ts'
 import { logInBackground } from '../../drivers/telemetry/log-json.ts'
@@ -20,6 +21,8 @@ import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
 type End =
   | { readonly why: 'signal'; readonly signal: string }
   | { readonly why: 'failure'; readonly reason: StoreError }
+
+const smallRaftLimits = { compactEntries: 500, compactBytes: 2 ** 20, trailingEntries: 100, retainBytes: 2 ** 20 }
 
 /** The device of a directory that may not exist yet. */
 async function deviceOf(path: string): Promise<bigint> {
@@ -43,7 +46,8 @@ export async function runMetaNode(
   const stores = metaStores(config.dataDir)
   const host = { name: hostName(), id: machineId() }
   const filesystem = filesystemId(host.id, await deviceOf(resolve(config.dataDir)))
-  const node = createMetaNode(env, stores, { ...config, host, filesystem })
+  const limits = process.env[smallLimitsVariable] === 'on' ? smallRaftLimits : {}
+  const node = createMetaNode(env, stores, { ...config, host, filesystem }, limits)
   const diedMs = await readLastAlive(stores.files)
   env.metrics.onScrape(() => node.samples())
   const ports = await listenNode(

@@ -60,10 +60,10 @@ report() {
 long_tests() {
   local parts
   npm run -s build
-  parts=$(node dist/tools/run-tests.js long --list)
+  parts=$(node dist/tools/run-tests.js long:all --list)
   mapfile -t parts < <(awk 'FILENAME != "-" { if ($1 == "ok" && !/ skipped/) passed[$2]; next } !($1 in passed) { print $1 }' \
     "$out/logs/long.earlier" - <<<"$parts")
-  [ "${#parts[@]}" -eq 0 ] || npm run -s test:long -- "${parts[@]}"
+  [ "${#parts[@]}" -eq 0 ] || npm run -s test:long:all -- "${parts[@]}"
 }
 
 run_step() {

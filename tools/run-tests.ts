@@ -1,24 +1,33 @@
 /** Runs a stage of the test suite on the current build. It goes on after a failure and ends with a summary. */
 
+import { randomInt } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { type Costs, readCosts, recordCosts } from './suite/costs.ts'
-import { findTestFiles, type Inputs, leftOutLines, type Part, stages } from './suite/parts.ts'
+import { type Costs, costsPath, readCosts, recordCosts } from './suite/costs.ts'
+import { type Inputs, isIn, type Part } from './suite/part.ts'
+import { findTestFiles, leftOutLines, stages } from './suite/parts.ts'
 import { resultLine, summary } from './suite/report.ts'
 import { type Result, runPart } from './suite/run-part.ts'
 import { schedule } from './suite/schedule.ts'
-import { parseSlice, partsOfSlice, sliceOfCommit } from './suite/slices.ts'
+import { searchParts } from './suite/search.ts'
+import { changedPaths, partsForChange } from './suite/since.ts'
+import { parseSlice, partsOfSlice } from './suite/slices.ts'
+
+const searchMinutes = 30
 
 const usage = `usage: node dist/tools/run-tests.js STAGE [PART...] [options]
-  STAGE            ${Object.keys(stages).join(', ')}
+  STAGE            ${Object.keys(stages).join(', ')}, search
   PART             only this part, or the parts in this folder: long/drills/drills, mutants, swarm
   --list           print the parts and their recorded times, and run nothing
   --slice K/N      only slice K of N
-  --commit HASH    only the slice that CI runs for this commit
+  --since REV      long: only the tests and simulations for what changed since this commit
+  --minutes N      search: its length, by the recorded times (default: ${searchMinutes})
+  --seed N         search: repeat an earlier search
   --grep PATTERN   only the mocha tests whose title matches
-  --record         write the times of what passed to test/costs.json`
+  --record         write the times of what passed to ${costsPath}
+  --record-in FILE the same for the copy of that file in another checkout`
 
 interface Run {
   readonly inputs: Inputs
@@ -26,7 +35,8 @@ interface Run {
   /** Printed before the totals. */
   readonly notes: readonly string[]
   readonly list: boolean
-  readonly record: boolean
+  /** The file that gets the measured times. */
+  readonly recordIn: string | undefined
 }
 
 function printLine(line: string): void {
@@ -35,10 +45,32 @@ function printLine(line: string): void {
 
 function partsNamed(parts: readonly Part[], names: readonly string[]): readonly Part[] {
   const matches = (part: Part, name: string): boolean =>
-    [part.name, ...part.name.split('+')].some((own) => own === name || own.startsWith(`${name}/`))
+    [part.name, ...part.name.split('+')].some((own) => isIn(own, name))
   const unknown = names.find((name) => !parts.some((part) => matches(part, name)))
   if (unknown !== undefined) throw new Error(`no part is named ${JSON.stringify(unknown)}: see --list`)
   return names.length === 0 ? parts : parts.filter((part) => names.some((name) => matches(part, name)))
+}
+
+function wholeNumber(flag: string, text: string | undefined, max: number): number | undefined {
+  if (text === undefined) return undefined
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text)
+  throw new Error(`--${flag} ${JSON.stringify(text)} is not a whole number from 1 to ${max}`)
+}
+
+type Selection = Pick<Run, 'parts' | 'notes'>
+
+function select(inputs: Inputs, stage: string, flags: { since?: string; minutes?: string; seed?: string }): Selection {
+  if (flags.since !== undefined && stage !== 'long') throw new Error('--since needs the stage long')
+  if (stage === 'search') {
+    const minutes = wholeNumber('minutes', flags.minutes, 10_000) ?? searchMinutes
+    const seed = wholeNumber('seed', flags.seed, 2 ** 31) ?? randomInt(1, 2 ** 31)
+    const notes = [`this search: npm run test:search -- --minutes ${minutes} --seed ${seed}`]
+    return { parts: searchParts(inputs, minutes, seed), notes }
+  }
+  if (!Object.hasOwn(stages, stage)) throw new Error(`${JSON.stringify(stage)} is not a stage`)
+  if ((flags.minutes ?? flags.seed) !== undefined) throw new Error('--minutes and --seed need the stage search')
+  if (flags.since !== undefined) return { parts: partsForChange(inputs, changedPaths(flags.since)), notes: [] }
+  return { parts: stages[stage as keyof typeof stages](inputs), notes: stage === 'test' ? leftOutLines(inputs) : [] }
 }
 
 /** Throws when the command line is wrong. */
@@ -48,34 +80,31 @@ function parseCommandLine(): Run {
     options: {
       list: { type: 'boolean', default: false },
       slice: { type: 'string' },
-      commit: { type: 'string' },
+      since: { type: 'string' },
+      minutes: { type: 'string' },
+      seed: { type: 'string' },
       grep: { type: 'string', short: 'g' },
       record: { type: 'boolean', default: false },
+      'record-in': { type: 'string' },
     },
   })
   const [stage = '', ...names] = positionals
-  if (!Object.hasOwn(stages, stage)) throw new Error(`${JSON.stringify(stage)} is not a stage`)
-  if (values.slice !== undefined && values.commit !== undefined) throw new Error('--slice does not go with --commit')
-  if (values.record && values.grep !== undefined) throw new Error('--record does not go with --grep')
-  const costs = readCosts()
+  const recordIn = values['record-in'] ?? (values.record ? costsPath : undefined)
+  if (recordIn !== undefined && values.grep !== undefined) throw new Error('--record does not go with --grep')
   const inputs: Inputs = {
     files: findTestFiles('.'),
-    costs,
+    costs: readCosts(),
     mochaArgs: values.grep === undefined ? [] : ['--grep', values.grep],
   }
-  let parts = stages[stage as keyof typeof stages](inputs)
-  let slice = values.slice === undefined ? undefined : parseSlice(values.slice)
-  if (values.commit !== undefined) slice = sliceOfCommit(parts, costs, values.commit)
-  if (slice !== undefined) {
-    parts = partsOfSlice(parts, costs, slice)
-    printLine(`== --slice ${slice.index}/${slice.count}: ${parts.map(({ name }) => name).join(' ')}`)
-  }
-  const notes = stage === 'test' ? leftOutLines(inputs) : []
-  return { inputs, parts: partsNamed(parts, names), notes, list: values.list, record: values.record }
+  // With names, `test:long` also finds the parts of `test:platform` and `test:search`.
+  const isByName = stage === 'long' && names.length > 0 && values.since === undefined
+  const { parts, notes } = select(inputs, isByName ? 'long:all' : stage, values)
+  const sliced = values.slice === undefined ? parts : partsOfSlice(parts, inputs.costs, parseSlice(values.slice))
+  return { inputs, parts: partsNamed(sliced, names), notes, list: values.list, recordIn }
 }
 
 /** `fileTimes`: the lines that test/support/file-times.ts wrote. */
-function record(inputs: Inputs, results: readonly Result[], fileTimes: string): void {
+function record(inputs: Inputs, results: readonly Result[], fileTimes: string, path: string): void {
   const lines = fileTimes.split('\n').filter((line) => line !== '')
   const measured: Costs = Object.fromEntries([
     ...lines.map((line) => JSON.parse(line) as [string, number]),
@@ -84,7 +113,7 @@ function record(inputs: Inputs, results: readonly Result[], fileTimes: string): 
       .map(({ part, seconds }) => [part.name, seconds] as const),
   ])
   const partNames = Object.values(stages).flatMap((stage) => stage(inputs).map(({ name }) => name))
-  recordCosts(measured, new Set([...inputs.files, ...partNames]))
+  recordCosts(measured, new Set([...inputs.files, ...partNames]), path)
 }
 
 async function execute(run: Run, directory: string): Promise<number> {
@@ -108,7 +137,7 @@ async function execute(run: Run, directory: string): Promise<number> {
     results.push(result)
     printLine(`${result.output}${resultLine(result)}`)
   })
-  if (run.record) record(run.inputs, results, readFileSync(fileTimes, 'utf8'))
+  if (run.recordIn !== undefined) record(run.inputs, results, readFileSync(fileTimes, 'utf8'), run.recordIn)
   printLine(summary(results, (performance.now() - startMs) / 1000, run.notes))
   return results.some(({ failed }) => failed > 0) ? 1 : 0
 }

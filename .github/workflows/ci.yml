@@ -1,4 +1,4 @@
-# Calls .ci/run, and only provides what that script needs: Debian 12, root, Node.js and micromamba.
+# Calls the gate, .ci/run, and only provides what that script needs: Debian 12, root, Node.js and micromamba.
 # This workflow has never run on a hosted service.
 name: CI
 
@@ -13,7 +13,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 90
     container:
       image: node:24-bookworm
       # Tests make namespaces and mounts. An overlay cannot have its files on the container's own overlay.

@@ -56,14 +56,14 @@ describe('the release script', function () {
     const first = release([], 'test:long')
     expect(first.status, first.stderr).to.equal(1)
     expect(first.calls.match(/^v\d+(?=.*test:full)/gm)).to.deep.equal(['v20', 'v22', 'v24'])
-    expect(first.calls).to.include('test:long -- long/a long/b long/c\n')
+    expect(first.calls).to.include('test:long:all -- long/a long/b long/c\n')
     expect(first.stdout).to.include('long: failed').and.include('soak: passed')
     expect(shell('cd .build/releases/*; sha256sum -c SHA256SUMS').match(/: OK/g)).to.have.length(2)
 
     const second = release([])
     expect(second.status).to.equal(0)
     expect(second.calls)
-      .to.include('test:long -- long/b long/c\n')
+      .to.include('test:long:all -- long/b long/c\n')
       .and.not.match(/soak|full|pack/)
     expect(second.stdout).to.include('long: passed\n  skipped (needs x): c')
 

@@ -6,11 +6,14 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { mutants } from '../../tools/mutants/list.ts'
 import { readCosts } from '../../tools/suite/costs.ts'
-import { findTestFiles, type Group, type Inputs, leftOutLines, type Part, stages } from '../../tools/suite/parts.ts'
+import { placedFiles, searchedParts } from '../../tools/suite/long-parts.ts'
+import { type Group, type Inputs, isIn, type Part } from '../../tools/suite/part.ts'
+import { findTestFiles, leftOutLines, stages } from '../../tools/suite/parts.ts'
 import { summary } from '../../tools/suite/report.ts'
 import { type Result, runPart } from '../../tools/suite/run-part.ts'
 import { schedule } from '../../tools/suite/schedule.ts'
-import { parseSlice, partsOfSlice, shardOf, sliceOfCommit } from '../../tools/suite/slices.ts'
+import { skipLine } from '../../tools/suite/skips.ts'
+import { parseSlice, partsOfSlice, shardOf } from '../../tools/suite/slices.ts'
 import { turn } from '../support/turns.ts'
 
 const newFiles = ['long/install/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
@@ -36,40 +39,45 @@ function partOf(name: string, group: Group): Part {
 }
 
 describe('test runner: stages', () => {
-  it('test:full and test:long together run every test file once', () => {
+  it('no test file is in no stage: test:full and test:long:all together run each once', () => {
     expect(inputs.files).to.include('tools/suite')
-    expect(filesOf([...stages.full(inputs), ...stages.long(inputs)]).sort()).to.deep.equal(inputs.files.toSorted())
-  })
-
-  it('the steps of .ci/run are test:full and test:long, with each part once', async () => {
-    const { scripts } = JSON.parse(await readFile('package.json', 'utf8')) as { scripts: Record<string, string> }
-    const steps = (await readFile('.ci/run', 'utf8')).matchAll(/^ *step ['"].*['"] npm (?:run -s )?(test\S*)/gm)
-    const parts = [...steps].flatMap(([, script]) => stages[scripts[script!]!.split(' ').at(-1) as 'test'](inputs))
-    expect(parts).to.deep.equal([...stages.full(inputs), ...stages.long(inputs)])
-    expect(new Set(parts.map(({ name }) => name)).size).to.equal(parts.length)
-  })
-
-  it('npm test runs unit files under 3 s or without a recorded time, and says what it left out', () => {
-    const files = ['x/new', 'x/short', 'x/long', 'x/a.slow', 'real/server', 'real/new', 'sim/command-line']
-    const few = { ...inputs, files, costs: { 'x/short': 2.9, 'x/long': 3 } }
-    expect(filesOf(stages.test(few).filter(({ group }) => group === 'unit'))).to.deep.equal(['x/new', 'x/short'])
-    expect(summary([], 1, leftOutLines(few))).to.match(
-      /left out: 2 files of slow unit tests, 1 on real processes, 1 of the sim.*\n"npm run test:full".*\n0 passed, 0 failed$/,
+    expect(filesOf([...stages.full(inputs), ...stages['long:all'](inputs)]).sort()).to.deep.equal(
+      inputs.files.toSorted(),
     )
   })
 
-  it('npm test runs the first seed of each scenario, and the rest begins with the second', () => {
-    const swarms = (parts: Part[]): string[] =>
-      parts.filter(({ name }) => name.startsWith('swarm/')).flatMap(({ command }) => command.join(' ').split('--then'))
-    const [first, rest] = [swarms(stages.test(inputs)), swarms(stages.rest(inputs))]
-    expect(first.length).to.be.above(6)
-    expect(rest.map((flags) => flags.replace(/--from 2 --swarm [1-9]\d*/, '--from 1 --swarm 1'))).to.deep.equal(first)
-    expect(rest[0]).to.include('--from 2 --swarm 39')
+  it('npm test runs unit files under 2 s or without a recorded time, and says what it left out', () => {
+    const files = [
+      'x/new',
+      'x/short',
+      'x/long',
+      'x/a.slow',
+      'real/server',
+      'real/new',
+      'sim/command-line',
+      'sim/cluster',
+    ]
+    const few = { ...inputs, files, costs: { 'x/short': 1.9, 'x/long': 2 } }
+    expect(filesOf(stages.test(few).filter(({ group }) => group === 'unit'))).to.deep.equal(['x/new', 'x/short'])
+    expect(summary([], 1, leftOutLines(few))).to.match(
+      /left out: 2 files of slow unit tests, 1 on real processes, 2 of the sim.*\n"npm run test:full".*\n0 passed, 0 failed$/,
+    )
+  })
+
+  it('npm test has unit tests, a simulation and real processes, and nothing at low priority', () => {
+    const parts = stages.test(inputs)
+    expect([...new Set(parts.map(({ group }) => group))]).to.deep.equal(['unit', 'real'])
+    expect(parts.map(({ name }) => name)).to.include.members(['unit/core', 'swarm/first', 'real/server'])
   })
 
   it('the single stages together run every test file once', () => {
-    const names = ['unit', 'unit:slow', 'sim', 'real', 'long:pairs', 'long:alone'] as const
-    expect(filesOf(names.flatMap((name) => stages[name](inputs))).sort()).to.deep.equal(inputs.files.toSorted())
+    const names = ['unit', 'unit:slow', 'sim', 'real', 'long:pairs', 'long:alone', 'platform'] as const
+    const parts = [...names.flatMap((name) => stages[name](inputs)), ...searchedParts(inputs)]
+    expect(filesOf(parts).sort()).to.deep.equal(inputs.files.toSorted())
+  })
+
+  it('the lists of test:platform and test:search name only tests that exist', () => {
+    expect(placedFiles.filter((place) => !inputs.files.some((file) => isIn(file, place)))).to.deep.equal([])
   })
 
   it('check leaves out slow files, and runs the others of a folder in one process', () => {
@@ -96,13 +104,13 @@ describe('test runner: stages', () => {
 })
 
 describe('test runner: slices', () => {
-  const long = stages.long(inputs)
-  const { count } = sliceOfCommit(long, inputs.costs, '0000000')
+  const long = stages['long:all'](inputs)
+  const count = 7
   const slices = Array.from({ length: count }, (_, i) => partsOfSlice(long, inputs.costs, { index: i + 1, count }))
   const all = slices.flat()
 
   it('together cover every long test file, new ones too', () => {
-    expect([...new Set(filesOf(all))]).to.have.members(inputs.files.filter((file) => file.startsWith('long/')))
+    expect([...new Set(filesOf(all))]).to.include.members(inputs.files.filter((file) => file.startsWith('long/')))
   })
 
   it('together cover every mutant once', () => {
@@ -121,19 +129,6 @@ describe('test runner: slices', () => {
     const seeds = swarms.flatMap((part) => range(Number(flagOf(part, '--from')), Number(flagOf(part, '--swarm'))))
     expect(seeds.sort((a, b) => a - b)).to.deep.equal(range(1, 1000))
     expect(all.filter(({ command }) => command.includes('--erasure'))).to.have.length(1)
-  })
-
-  it('each have the install tests', () => {
-    for (const slice of slices) expect(filesOf(slice)).to.include('long/install/install-new')
-  })
-
-  it('rotate with the commit, and an abbreviated hash gives the same one', () => {
-    const hashes = Array.from({ length: count }, (_, i) => i.toString(16).padStart(7, '0'))
-    const indexOf = (hash: string): number => sliceOfCommit(long, inputs.costs, hash).index
-    expect(count).to.be.greaterThan(1)
-    expect(hashes.map(indexOf)).to.deep.equal(hashes.map((_, i) => i + 1))
-    expect(hashes.map((hash) => indexOf(hash.padEnd(40, 'f')))).to.deep.equal(hashes.map(indexOf))
-    expect(() => indexOf('HEAD')).to.throw(/not a commit hash/)
   })
 
   it('are balanced by recorded time, in which a part that runs alone counts double', () => {
@@ -240,7 +235,18 @@ describe('test runner: results', () => {
 
   it('count a file without a test as skipped, and a static check as passed', async () => {
     expect(summary([await runTests('')], 1)).to.match(/^skip +part .*ran no test.*\n0 passed, 0 failed, 1 skipped$/ms)
-    expect(summary([await run('static', 'true')], 1)).to.match(/\n1 passed, 0 failed$/)
+    const check = await runPart({ ...partOf('lint', 'static'), isCheck: true }, join(directory, 'log'), {})
+    expect(summary([check], 1)).to.match(/\n1 passed, 0 failed$/)
+  })
+
+  it('fail a required part that skips a test or runs none', async () => {
+    const failedWith = async (output: string): Promise<number> => {
+      const part: Part = { name: 'part', group: 'real', command: ['echo', output], isRequired: true }
+      return (await runPart(part, join(directory, 'log'), {})).failed
+    }
+    expect(await failedWith('1 passing')).to.equal(0)
+    expect(await failedWith(`1 passing\n${skipLine({ title: 'one', reason: 'needs root' })}`)).to.equal(1)
+    expect(await failedWith('0 passing')).to.equal(1)
   })
 
   it('fail a test that is skipped without requires()', async () => {

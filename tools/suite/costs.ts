@@ -1,17 +1,17 @@
-/** Recorded run times. They decide the order of parts, the slices, and which unit test files count as slow. */
+/** Recorded run times. They decide the order of parts, what fits into a search, and which unit test files count as slow. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
 
 /** Seconds by the name of a part or of a test file. */
 export type Costs = Readonly<Record<string, number>>
 
-const path = 'test/costs.json'
+export const costsPath = 'test/costs.json'
 /** Shorter times change no decision, and would make every recording a large diff. */
 const recordedSecondsMin = 0.5
 /** A part without a record is assumed to be fairly long, so that it starts early. */
 const unknownSeconds = 60
 
-export function readCosts(): Costs {
+export function readCosts(path: string = costsPath): Costs {
   return JSON.parse(readFileSync(path, 'utf8')) as Costs
 }
 
@@ -20,8 +20,8 @@ export function secondsOf(costs: Costs, part: { readonly name: string }): number
 }
 
 /** Replaces the records of what was measured, and drops those whose name is not in `known`. */
-export function recordCosts(measured: Costs, known: ReadonlySet<string>): void {
-  const entries = Object.entries({ ...readCosts(), ...measured })
+export function recordCosts(measured: Costs, known: ReadonlySet<string>, path: string): void {
+  const entries = Object.entries({ ...readCosts(path), ...measured })
     .filter(([name, seconds]) => known.has(name) && seconds >= recordedSecondsMin)
     .map(([name, seconds]) => [name, Number(seconds.toFixed(seconds < 10 ? 1 : 0))] as const)
     .sort(([a], [b]) => (a < b ? -1 : 1))

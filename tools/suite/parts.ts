@@ -1,37 +1,58 @@
-/** The parts of the test suite, and which of them each npm script runs. docs/TESTING.md describes the stages. */
+/** The gate, and the parts that each npm script runs. docs/TESTING.md describes the stages. */
 
 import { readdirSync } from 'node:fs'
-import { basename } from 'node:path'
-import { type Costs, secondsOf } from './costs.ts'
+import { secondsOf } from './costs.ts'
+import { allLongParts, longParts, olderReleases, platformParts, scenarios, swarmParts } from './long-parts.ts'
+import {
+  filePart,
+  filesIn,
+  filesOf,
+  type Inputs,
+  mocha,
+  mutantPart,
+  type Part,
+  type Scenario,
+  scriptPart,
+  swarmPart,
+} from './part.ts'
 import { shardOf } from './slices.ts'
-import { compilerFlags, v8Flags } from './v8-flags.ts'
 
-/**
- * What a part may run beside. The groups run in this order, except for `background`, which runs all the time at low
- * priority. Only parts that do not depend on real time belong there: they use the cores while clusters wait.
- */
-export type Group = 'static' | 'unit' | 'real' | 'pairs' | 'alone' | 'background'
-
-/** One process with one result. */
-export interface Part {
-  readonly name: string
-  readonly group: Group
-  readonly command: readonly [program: string, ...args: string[]]
+/** For each guarantee of the README, its tests on real processes. The gate fails if one of them is skipped. */
+export const guarantees: Readonly<Record<string, readonly string[]>> = {
+  Durability: ['real/write-concerns', 'real/disk-kill'],
+  Integrity: ['real/corruption'],
+  Consistency: ['real/history'],
+  'Machine failure': ['long/address/three-servers'],
+  'Metadata loss': ['long/backups/lose-metadata'],
+  'Old or damaged metadata': ['real/server-rollback', 'real/server-meta-damage'],
+  'Site failure': ['long/drills/lose-site', 'long/drills/lose-everything'],
+  Clocks: ['long/metadata/wrong-clock'],
+  Volumes: ['long/drills/kill-volume-gateway'],
+  'Full data disks': ['long/space/space'],
+  Access: ['real/permissions'],
+  Upgrades: ['long/upgrades/roll'],
 }
 
-/** What the parts are made from. */
-export interface Inputs {
-  /** Test files, named by their path below test/ without `.test.ts`. */
-  readonly files: readonly string[]
-  readonly costs: Costs
-  /** Further arguments of every mocha process. */
-  readonly mochaArgs: readonly string[]
+/** Any commit can break the installation or the move from MinIO, and no faster test would notice. */
+const alsoRequired = ['long/install/install', 'long/install/install-server', 'long/migration/migrate']
+/** It skips the clients that .ci/install does not provide. */
+const s3Clients = 'long/s3/s3-clients'
+
+/** Of these long files, the gate runs only the tests whose title contains one of the texts. */
+export const mainCases: Readonly<Record<string, readonly string[]>> = {
+  'long/address/three-servers': ['takes the address once that is repaired', 'silent-machine'],
+  'long/drills/lose-site': ['fails over and back'],
+  'long/install/install': ['npm pack in a fresh clone'],
+  'long/install/install-server': ['makes a cluster under systemd', 'serves S3 on every machine'],
+  'long/migration/migrate': ['keeps versions, markers'],
+  'long/space/space': ['are refused only when', 'after half were deleted', 'are intact afterwards'],
+  'long/upgrades/roll': ['starts a good release', 'a release that crashes'],
 }
 
 /** A unit test file that is recorded with this many seconds is left out of `npm run check`, like a `*.slow.test.ts`. */
 const slowSeconds = 1
 /** The same for `npm test`. */
-const restSeconds = 3
+const restSeconds = 2
 /** Each top folder of unit tests is a part, and so is each of these. */
 const largeFolders = ['meta/control', 'storage/engine']
 /** Folders that run mostly the same code share a part. Each would take seconds to load and optimize it again. */
@@ -44,55 +65,12 @@ const shortSeconds = 25
 const shortParts = 5
 /** The users of test/support/shared-cluster.ts. */
 const onSharedCluster = ['foreign/foreign', 'foreign/grpcurl', 'real/metrics', 'real/store']
-/** The other tests on real processes that `npm test` runs. */
+/** The tests on real processes that `npm test` runs. */
 const essentialReal = ['real/server', 'real/server-single', 'real/failures', 'real/disk-kill', 'real/corruption']
-const seedsPerPart = 100
-/** The seeds of `npm run test:full`. */
-const sampleSeeds = 40
-/** The seeds of `npm run test:full` for each scenario. `npm test` runs the first. */
-const scenarioSeeds = {
-  sites: 6,
-  partitions: 2,
-  growth: 4,
-  members: 2,
-  migration: 4,
-  space: 3,
-  recovery: 6,
-  alerts: 6,
-  roll: 2,
-  archive: 2,
-} as const
-const mutantShards = 8
-/** As one part, each of these long tests would take longer than a whole slice. */
-const shardCounts: Readonly<Record<string, number>> = {
-  'disk-crash': 8,
-  'disk-kill': 3,
-  drills: 3,
-  history: 2,
-  install: 3,
-  large: 2,
-}
-
-/** Long tests that load the whole machine, or that look at its temporary directory. */
-const alone = [
-  'backup',
-  'compose',
-  'compose-secure',
-  'disk-full',
-  'disk-kill',
-  'drain',
-  'drills',
-  'endpoint-cuts',
-  'history',
-  'kubernetes-kubelet',
-  'large',
-  'server-container',
-  'soak',
-  'starved-servers',
-  'upgrade',
-]
-/** Long tests that only compute. */
-const simulated = ['disk-crash', 'disk-crash-points', 'disk-random-crashes', 'disk-rebuilds', 'large-coded-object']
+/** The seeds of `npm test`, for the scenarios that take about a second each. The gate adds one seed of the others. */
+const firstSeeds: Partial<Record<Scenario, number>> = { plain: 8, recovery: 1, sites: 1 }
+/** The seeds of `npm run test:sim` for each scenario but the plain one. */
+const sampleSeeds = 3
 
 /** The mutants of `npm run test:full`: each kind of finder, on Raft, the metadata, the disk engine and repair. */
 export const sampleMutants: readonly string[] = [
@@ -110,37 +88,8 @@ export function findTestFiles(root: string): string[] {
     .sort()
 }
 
-/** A test of real processes may measure its own memory, and a long one its speed. */
-const flagsByGroup: Partial<Record<Group, readonly string[]>> = {
-  unit: v8Flags,
-  background: v8Flags,
-  real: compilerFlags,
-}
-
-function node(group: Group, ...args: readonly string[]): Part['command'] {
-  return [process.execPath, ...(flagsByGroup[group] ?? []), ...args]
-}
-
-function mocha(inputs: Inputs, group: Group, files: readonly string[], ...flags: readonly string[]): Part['command'] {
-  // bin/mocha.js would start this file as a second process with source maps: see source-positions.ts.
-  const paths = files.map((file) => `dist/test/${file}.test.js`)
-  return node(group, 'node_modules/mocha/lib/cli/cli.js', ...flags, ...inputs.mochaArgs, ...paths)
-}
-
-function filePart(inputs: Inputs, name: string, group: Group, files: readonly string[] = [name]): Part {
-  // With --exit, a failed test that leaves a cluster running does not keep the process alive.
-  // A background part can wait long for a core, so only the limit of run-part.ts ends it.
-  const timeout = group === 'background' ? '0' : '900000'
-  return { name, group, command: mocha(inputs, group, files, '--exit', '--timeout', timeout) }
-}
-
-function filesIn({ files }: Inputs, ...folders: readonly string[]): string[] {
-  return files.filter((file) => folders.some((folder) => file.startsWith(`${folder}/`)))
-}
-
 function staticParts(): Part[] {
-  const scripts = ['dead', 'lint', 'format:check', 'tidy']
-  return scripts.map((name) => ({ name, group: 'static', command: ['npm', 'run', '-s', name] }))
+  return ['dead', 'lint', 'format:check', 'tidy'].map((script) => scriptPart(script, 'static'))
 }
 
 function without(inputs: Inputs, files: readonly string[]): Inputs {
@@ -172,47 +121,33 @@ function unitParts(inputs: Inputs, prefix: string, files: readonly string[] = un
   })
 }
 
-/** No seed selects a scenario by itself. */
-function swarmFlags(from: number, seeds: number, scenario?: string): string[] {
-  // The limit is in real time, and a background process can wait long for a core.
-  const flags = ['--from', String(from), '--swarm', String(seeds), '--workers', '1', '--limit', '600']
-  return scenario === undefined ? flags : [...flags, '--level', 'cluster', `--${scenario}`]
+/** The first `seeds` seeds of each scenario. */
+function scenarioPart(name: string, chosen: readonly Scenario[], seeds: number): Part {
+  return swarmPart(
+    name,
+    'background',
+    chosen.map((scenario) => ({ scenario, from: 1, seeds })),
+  )
 }
 
-/** The simulator's seeds from 1 to `count`. */
-function swarmParts(count: number, scenario?: 'erasure' | keyof typeof scenarioSeeds): Part[] {
-  return Array.from({ length: Math.ceil(count / seedsPerPart) }, (_, i) => {
-    const from = i * seedsPerPart + 1
-    const seeds = Math.min(seedsPerPart, count - from + 1)
-    const name = `swarm/${scenario === undefined ? '' : `${scenario}-`}${from}-${from + seeds - 1}`
-    return {
-      name,
-      group: 'background',
-      command: node('background', 'dist/tools/sim.js', ...swarmFlags(from, seeds, scenario)),
-    }
-  })
-}
-
-/** Short simulations share processes, because loading and compiling a cluster's code costs as much as several seeds. */
-function samplePart(name: string, from: number, to: number = sampleSeeds): Part {
-  const flags = (count: number, scenario?: string): string[] =>
-    swarmFlags(from, Math.min(count, to) - from + 1, scenario)
-  const scenarios = Object.entries(scenarioSeeds).flatMap(([scenario, count]) => ['--then', ...flags(count, scenario)])
-  const command = node('background', 'dist/tools/sim.js', ...flags(sampleSeeds), ...scenarios)
-  return { name: `swarm/${name}`, group: 'background', command }
-}
-
+/** Several parts, so that both cores have work when the other groups have ended. */
 function simParts(inputs: Inputs): Part[] {
   // The simulator's command line gives each seed a limit in real time.
-  const timed = 'sim/command-line'
-  const files = filesIn(inputs, 'sim').filter((file) => file !== timed)
-  return [filePart(inputs, timed, 'real'), filePart(inputs, 'sim/all', 'background', files)]
+  const [timed, cluster] = ['sim/command-line', 'sim/cluster']
+  const stores = filesIn(inputs, 'sim/raft', 'sim/disk')
+  const others = filesIn(without(inputs, [timed, cluster, ...stores]), 'sim')
+  return [
+    filePart(inputs, timed, 'real'),
+    filePart(inputs, cluster, 'background'),
+    filePart(inputs, 'sim/stores', 'background', stores),
+    filePart(inputs, 'sim/others', 'background', others),
+  ]
 }
 
 function realParts(inputs: Inputs): Part[] {
   const seconds = (name: string): number => secondsOf(inputs.costs, { name })
   const others = filesIn(inputs, 'real', 'foreign')
-    .filter((file) => !onSharedCluster.includes(file))
+    .filter((file) => !onSharedCluster.includes(file) && !olderReleases.includes(file))
     .sort((a, b) => seconds(b) - seconds(a))
   const short = others.filter((file) => seconds(file) < shortSeconds)
   const batches = [
@@ -228,44 +163,19 @@ function realParts(inputs: Inputs): Part[] {
   ]
 }
 
-function mutantPart(name: string, group: Group, flags: readonly string[]): Part {
-  return { name: `mutants/${name}`, group, command: node(group, 'dist/tools/mutants.js', '--workers', '1', ...flags) }
-}
-
-/** Divides the tests of a file: see test/support/shard.ts. */
-function shardsOf({ name, group, command }: Part, count: number): Part[] {
-  return Array.from({ length: count }, (_, i) => ({
-    name: `${name}/${i + 1}`,
-    group,
-    command: ['env', `TEST_SHARD=${i + 1}/${count}`, ...command],
-  }))
-}
-
-function longFileParts(inputs: Inputs): Part[] {
-  return filesIn(inputs, 'long').flatMap((file) => {
-    const name = basename(file)
-    const group = simulated.includes(name) ? 'background' : alone.includes(name) ? 'alone' : 'pairs'
-    const part = filePart(inputs, file, group)
-    const shards = shardCounts[name]
-    return shards === undefined ? [part] : shardsOf(part, shards)
-  })
-}
-
-/** The test files that these parts run. */
-function filesOf(parts: readonly Part[]): string[] {
-  return parts.flatMap(({ command }) => command.flatMap((arg) => /^dist\/test\/(.*)\.test\.js$/.exec(arg)?.[1] ?? []))
-}
-
 function fastParts(inputs: Inputs): Part[] {
   return unitParts(inputs, 'fast', unitFilesUnder(inputs, slowSeconds))
 }
 
+/** No part runs in the background, where another busy process could starve it. */
 function testParts(inputs: Inputs): Part[] {
+  const swarms = scenarios.flatMap((scenario) => {
+    const seeds = firstSeeds[scenario]
+    return seeds === undefined ? [] : [{ scenario, from: 1, seeds }]
+  })
   return [
-    ...staticParts(),
     ...unitParts(inputs, 'unit', unitFilesUnder(inputs, restSeconds)),
-    samplePart('first', 1, 1),
-    filePart(inputs, 'real/shared-cluster', 'real', onSharedCluster),
+    swarmPart('first', 'unit', swarms),
     ...essentialReal.map((file) => filePart(inputs, file, 'real')),
   ]
 }
@@ -275,11 +185,37 @@ function restParts(inputs: Inputs): Part[] {
   const rest = without(inputs, filesOf(testParts(inputs)))
   const sample = sampleMutants.flatMap((name) => ['--only', name])
   return [
+    ...staticParts(),
     ...unitParts(rest, 'rest'),
     ...simParts(rest),
-    samplePart('sample', 2),
+    scenarioPart(
+      'scenarios',
+      scenarios.filter((scenario) => !(scenario in firstSeeds)),
+      1,
+    ),
     mutantPart('sample', 'real', ['--tested', ...sample]),
     ...realParts(rest),
+  ]
+}
+
+function requiredPart(inputs: Inputs, file: string): Part {
+  const titles = mainCases[file]
+  const group = file.startsWith('long/') ? 'pairs' : 'real'
+  if (titles === undefined) return { ...filePart(inputs, file, group), isRequired: true }
+  // Mocha uses the last --grep, so that of the command line wins.
+  const main = { ...inputs, mochaArgs: ['--grep', titles.join('|'), ...inputs.mochaArgs] }
+  return { ...filePart(main, `${file}/main`, group, [file]), isRequired: true }
+}
+
+/** What the gate adds to `npm test`. */
+function gateRestParts(inputs: Inputs): Part[] {
+  const required = [...Object.values(guarantees).flat(), ...alsoRequired].filter(
+    (file) => !essentialReal.includes(file),
+  )
+  return [
+    ...restParts(without(inputs, required)),
+    ...required.map((file) => requiredPart(inputs, file)),
+    filePart(inputs, s3Clients, 'pairs'),
   ]
 }
 
@@ -292,31 +228,8 @@ export function leftOutLines(inputs: Inputs): string[] {
     `${filesIn(rest, 'sim').length} of the simulator`,
   ]
   return [
-    `left out: ${counts.join(', ')}, further seeds and the mutants`,
-    `"npm run test:full" adds them, and "npm run test:long" runs the ${filesIn(inputs, 'long').length} files of test/long`,
-  ]
-}
-
-function longParts(inputs: Inputs): Part[] {
-  // Mutants stay out of the background: a test that timed out for lack of a core would count as a find.
-  const shards = Array.from({ length: mutantShards }, (_, i) =>
-    mutantPart(String(i + 1), 'pairs', ['--shard', `${i + 1}/${mutantShards}`]),
-  )
-  return [
-    ...longFileParts(inputs),
-    ...shards,
-    ...swarmParts(1000),
-    ...swarmParts(60, 'erasure'),
-    ...swarmParts(1000, 'sites'),
-    ...swarmParts(25, 'partitions'),
-    ...swarmParts(25, 'growth'),
-    ...swarmParts(25, 'members'),
-    ...swarmParts(50, 'migration'),
-    ...swarmParts(14, 'space'),
-    ...swarmParts(500, 'recovery'),
-    ...swarmParts(100, 'alerts'),
-    ...swarmParts(50, 'roll'),
-    ...swarmParts(50, 'archive'),
+    `left out: ${counts.join(', ')}, further seeds, the mutants and the static checks`,
+    `"npm run test:full" adds them, and docs/TESTING.md describes the gate and the ${filesIn(inputs, 'long').length} files of test/long`,
   ]
 }
 
@@ -324,12 +237,24 @@ export const stages = {
   check: (inputs: Inputs): Part[] => [...staticParts(), ...fastParts(inputs)],
   unit: fastParts,
   'unit:slow': (inputs: Inputs): Part[] => unitParts(without(inputs, filesOf(fastParts(inputs))), 'slow'),
-  sim: (inputs: Inputs): Part[] => [...simParts(inputs), samplePart('sample', 1), ...swarmParts(500)],
+  sim: (inputs: Inputs): Part[] => [
+    ...simParts(inputs),
+    scenarioPart(
+      'sample',
+      scenarios.filter((scenario) => scenario !== 'plain'),
+      sampleSeeds,
+    ),
+    ...swarmParts('plain', 500),
+  ],
   real: realParts,
   test: testParts,
   rest: restParts,
   full: (inputs: Inputs): Part[] => [...testParts(inputs), ...restParts(inputs)],
+  'gate:rest': gateRestParts,
+  gate: (inputs: Inputs): Part[] => [...testParts(inputs), ...gateRestParts(inputs)],
   long: longParts,
-  'long:pairs': (inputs: Inputs): Part[] => longFileParts(inputs).filter(({ group }) => group !== 'alone'),
-  'long:alone': (inputs: Inputs): Part[] => longFileParts(inputs).filter(({ group }) => group === 'alone'),
+  'long:pairs': (inputs: Inputs): Part[] => longParts(inputs).filter(({ group }) => group !== 'alone'),
+  'long:alone': (inputs: Inputs): Part[] => longParts(inputs).filter(({ group }) => group === 'alone'),
+  platform: platformParts,
+  'long:all': allLongParts,
 } as const

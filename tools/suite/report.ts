@@ -32,6 +32,7 @@ export function summary(results: readonly Result[], seconds: number, notes: read
     `== summary: ${results.length} parts in ${seconds.toFixed(0)} s`,
     ...[...passes, ...failures].map(resultLine),
     ...skipped.map(({ title, reason }) => `skipped (${reason}): ${title}`),
+    ...failures.flatMap(({ part }) => (part.advice === undefined ? [] : [`${part.name}: ${part.advice}`])),
     ...notes,
     `${total('passed')} passed, ${total('failed')} failed${countIfAny(skipped.length, 'skipped')}`,
   ].join('\n')

@@ -4,14 +4,14 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { open, readFile } from 'node:fs/promises'
 import { stripVTControlCharacters } from 'node:util'
-import type { Part } from './parts.ts'
+import type { Part } from './part.ts'
 import { type Skip, skipsIn } from './skips.ts'
 import { withSourcePositions } from './source-positions.ts'
 
 export interface Result {
   readonly part: Part
   readonly seconds: number
-  /** Tests, seeds or mutants. A static check counts as one. */
+  /** Tests, seeds or mutants. A check counts as one. */
   readonly passed: number
   /** At least 1 when the process did not exit with 0. */
   readonly failed: number
@@ -45,9 +45,17 @@ export async function runPart(part: Part, log: string, env: Readonly<Record<stri
   const passed = sumOf(output, /^ *(\d+) (?:passing|runs passed|of \d+ mutants found)/gm)
   const skipped = skipsIn(output)
   if (failure === undefined) {
-    if (part.group === 'static') return { part, seconds, passed: 1, failed: 0, skipped, output }
+    if (part.isCheck === true) return { part, seconds, passed: 1, failed: 0, skipped, output }
     if (passed === 0 && skipped.length === 0) skipped.push({ title: part.name, reason: 'ran no test' })
-    return { part, seconds, passed, failed: 0, skipped, output }
+    if (part.isRequired !== true || skipped.length === 0) return { part, seconds, passed, failed: 0, skipped, output }
+    return {
+      part,
+      seconds,
+      passed,
+      failed: skipped.length,
+      skipped,
+      output: `${output}${part.name} may skip no test\n`,
+    }
   }
   const failed = Math.max(1, sumOf(output, /^ *(\d+) (?:failing|runs failed)/gm))
   return { part, seconds, passed, failed, skipped, output: `${withSourcePositions(output)}${part.name} ${failure}\n` }

@@ -1,7 +1,7 @@
 /** Decides when each part runs: group after group, the longest part first, with the background parts beside them. */
 
 import { type Costs, secondsOf } from './costs.ts'
-import type { Group, Part } from './parts.ts'
+import type { Group, Part } from './part.ts'
 
 /** Parts of a group that run at once on two cores. More would make tests with real timeouts flaky. */
 const jobsOnTwoCores = { static: 2, real: 3, pairs: 2, alone: 1 } as const

@@ -4,11 +4,12 @@ import { crashEverywhere } from '../../support/disk/crash-driver.ts'
 import { procedures } from '../../support/disk/crash-procedures.ts'
 
 const seeds = 2
+const firstSeed = Number(process.env['DISK_SEED'] ?? 100)
 
 describe('the disk engine at every crash point, at length', () => {
   for (const procedure of procedures) {
     it(procedure.name, async () => {
-      for (let seed = 100; seed < 100 + seeds; seed++) {
+      for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
         await crashEverywhere(procedure, {
           seed,
           pointsMax: Number.POSITIVE_INFINITY,

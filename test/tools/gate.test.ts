@@ -1,0 +1,132 @@
+/** What the gate, `--since` and the search select. */
+
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { expect } from 'chai'
+import { readCosts } from '../../tools/suite/costs.ts'
+import { longParts, platformParts, scenarios, searchedParts } from '../../tools/suite/long-parts.ts'
+import { filesOf, type Inputs, isIn, type Part } from '../../tools/suite/part.ts'
+import { findTestFiles, guarantees, mainCases, stages } from '../../tools/suite/parts.ts'
+import { summary } from '../../tools/suite/report.ts'
+import { searchParts } from '../../tools/suite/search.ts'
+import { changedPaths, partsForChange, rows } from '../../tools/suite/since.ts'
+
+const inputs: Inputs = { files: findTestFiles('.'), costs: readCosts(), mochaArgs: [] }
+const namesOf = (parts: readonly Part[]): string[] => parts.map(({ name }) => name)
+const sourceOf = (file: string): string => readFileSync(`test/${file}.test.ts`, 'utf8')
+
+function foldersIn(parent: string): string[] {
+  const folders = readdirSync(parent, { withFileTypes: true }).filter((entry) => entry.isDirectory())
+  return folders.map(({ name }) => `${parent}/${name}`)
+}
+
+describe('the gate', () => {
+  const gate = stages.gate(inputs)
+
+  it('is what the steps of .ci/run run, with each part and file once', () => {
+    const { scripts } = JSON.parse(readFileSync('package.json', 'utf8')) as { scripts: Record<string, string> }
+    const steps = readFileSync('.ci/run', 'utf8').matchAll(/^ *step '.*' npm (?:run -s )?(test\S*)/gm)
+    const parts = [...steps].flatMap(([, script]) => stages[scripts[script!]!.split(' ').at(-1) as 'test'](inputs))
+    expect(parts).to.deep.equal(gate)
+    for (const names of [namesOf(gate), filesOf(gate)]) expect(names).to.deep.equal([...new Set(names)])
+  })
+
+  it('has every file of test:full, the static checks, and a seed of every scenario', () => {
+    expect(filesOf(gate)).to.include.members(filesOf(stages.full(inputs)))
+    expect(inputs.files).to.include.members(filesOf(gate))
+    expect(namesOf(gate)).to.include.members(['lint', 'format:check', 'tidy', 'dead'])
+    const flags = scenarios.filter((scenario) => scenario !== 'plain').map((scenario) => `--${scenario}`)
+    expect(gate.flatMap(({ command }) => command)).to.include.members(flags)
+  })
+
+  it('has a row for each guarantee of the README', () => {
+    const section = /^## Guarantees$([^]*?)^## /m.exec(readFileSync('README.md', 'utf8'))?.[1] ?? ''
+    const subjects = [...section.matchAll(/^\| (.*?) \|/gm)].slice(2).map(([, subject]) => subject)
+    expect(Object.keys(guarantees)).to.deep.equal(subjects)
+  })
+
+  it('runs each row on real processes, and cannot skip it', () => {
+    const required = filesOf(gate.filter(({ isRequired }) => isRequired === true))
+    // `npm test` must pass on any machine, so a row in it can have no requirement.
+    const unconditional = filesOf(stages.test(inputs)).filter((file) => !sourceOf(file).includes('requires('))
+    for (const [subject, files] of Object.entries(guarantees)) {
+      expect(files, subject).not.to.have.length(0)
+      for (const file of files) expect(file).to.match(/^(real|long)\//)
+      expect([...required, ...unconditional], subject).to.include.members(files)
+    }
+  })
+
+  it('names only main cases that exist', () => {
+    for (const [file, titles] of Object.entries(mainCases)) {
+      expect(namesOf(gate)).to.include(`${file}/main`)
+      for (const title of titles) expect(sourceOf(file).includes(title), `${file}: ${title}`).to.equal(true)
+    }
+  })
+})
+
+describe('test:long --since', () => {
+  const selected = (...paths: string[]): string[] => namesOf(partsForChange(inputs, paths))
+  const places = Object.values(rows).flatMap(({ tests }) => tests)
+
+  it('has a row for each source folder, and a row that names each folder of long tests', () => {
+    expect(Object.keys(rows)).to.include.members(foldersIn('src'))
+    const unnamed = foldersIn('test/long').filter((folder) => !places.some((place) => isIn(`test/${place}`, folder)))
+    expect(unnamed).to.deep.equal([])
+  })
+
+  it('has only rows whose folder and tests exist', () => {
+    const names = namesOf([...longParts(inputs), ...platformParts(inputs)])
+    expect(Object.keys(rows).filter((folder) => !existsSync(folder))).to.deep.equal([])
+    expect(places.filter((place) => !names.some((name) => isIn(name, place)))).to.deep.equal([])
+  })
+
+  it('selects the tests and scenarios of the innermost folder, and nothing for other files', () => {
+    expect(selected('src/server/alerts/new.ts')).to.deep.equal(['long/alerts/failures', 'swarm/alerts-1-10'])
+    expect(selected('src/server/new/new.ts')).to.include('long/upgrades/roll').and.not.include('long/alerts/failures')
+    expect(selected('CHANGELOG.md')).to.deep.equal([])
+  })
+
+  it('selects a changed test of any long stage, and the tests that use a changed helper', () => {
+    expect(selected('test/long/disks/rot.test.ts')).to.deep.equal(['long/disks/rot'])
+    expect(selected('test/support/address/unit.ts'))
+      .to.include('long/address/three-servers')
+      .and.not.include('long/disks/rot')
+  })
+
+  it('refuses what is not a commit', () => {
+    for (const text of ['no-such-commit', '--cached', '']) expect(() => changedPaths(text)).to.throw(/is not a commit/)
+  })
+})
+
+describe('test:search', () => {
+  const withoutSeed = (name: string): string => name.replace(/@\d+$/, '')
+
+  it('repeats a plan for its seed, and uses other seeds in another plan', () => {
+    const first = searchParts(inputs, 30, 1)
+    expect(searchParts(inputs, 30, 1)).to.deep.equal(first)
+    expect(namesOf(searchParts(inputs, 30, 2)).filter((name) => namesOf(first).includes(name))).to.deep.equal([])
+  })
+
+  it('fills its time on two cores', () => {
+    const costs = Object.fromEntries(namesOf(searchedParts(inputs)).map((name) => [name, 100]))
+    const secondsOf = ({ command, group }: Part): number =>
+      command.includes('--budget') ? Number(command[command.indexOf('--budget') + 1]) : group === 'alone' ? 200 : 100
+    for (const minutes of [5, 600]) {
+      const total = searchParts({ ...inputs, costs }, minutes, 1).reduce((sum, part) => sum + secondsOf(part), 0)
+      expect(total).to.be.within(2 * 60 * minutes - 200, 2 * 60 * minutes)
+    }
+  })
+
+  it('reaches every scenario, file and mutant when it has the time', () => {
+    const expected = [...scenarios.map((scenario) => `swarm/${scenario}`), ...namesOf(searchedParts(inputs))]
+    expect([...new Set(namesOf(searchParts(inputs, 2000, 1)).map(withoutSeed))]).to.have.members(expected)
+  })
+
+  it('says how to repeat and pin a failure', () => {
+    const part = searchParts(inputs, 2000, 1).find(({ name }) => name.startsWith('long/metadata/history/1@'))!
+    const seed = `HISTORY_SEED=${part.name.split('@')[1]}`
+    expect(part.command).to.include(seed)
+    expect(summary([{ part, seconds: 1, passed: 0, failed: 1, skipped: [], output: '' }], 1)).to.match(
+      new RegExp(`${seed} .*npm run test:long -- long/metadata/history/1\nTo pin it`),
+    )
+  })
+})

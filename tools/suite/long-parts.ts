@@ -1,0 +1,148 @@
+/** The long tests, divided among `test:long`, `test:platform` and `test:search`. A release runs all three. */
+
+import { basename } from 'node:path'
+import {
+  filePart,
+  filesIn,
+  type Inputs,
+  isIn,
+  mutantPart,
+  type Part,
+  type Scenario,
+  scriptPart,
+  swarmPart,
+} from './part.ts'
+
+/** Files outside test/long that count as long tests. */
+export const olderReleases: readonly string[] = ['real/compatibility-0-2', 'real/compatibility-0-3']
+
+/** Packages, containers, installers, balancers and upgrades from old releases. */
+const platform = [
+  'long/package',
+  'long/containers',
+  ...['install', 'install-server', 'systemd-setup'].map((name) => `long/install/${name}`),
+  ...['acme', 'cuts', 'haproxy', 'nginx', 'servers'].map((name) => `long/endpoint/endpoint-${name}`),
+  ...['commands-0-4', 'extent-names', 'kept-digests', 'roll-0-4'].map((name) => `long/upgrades/${name}`),
+  ...['s3-requests-0-3', 'servers-0-4', 'spread-upgrade', 'upgrade'].map((name) => `long/upgrades/${name}`),
+]
+
+/** Tests that try many seeds or crash states, or that restart a server for each case. `test:long` keeps a file of each subject. */
+const searched = [
+  ...['crash', 'crash-points', 'faults', 'kill'].map((name) => `long/engine/disk-${name}`),
+  ...['rot', 'server-damaged-files', 'server-hung-disk'].map((name) => `long/disks/${name}`),
+  ...['single', 'two-servers', 'worse-cases'].map((name) => `long/meta-damage/${name}`),
+  'long/enrollment/clocks',
+  'long/enrollment/damaged-files',
+  'long/drills/drills',
+  'long/drills/live-servers',
+  'long/metadata/history',
+  'long/server/soak',
+]
+
+/** The files that the two lists above name. */
+export const placedFiles: readonly string[] = [...platform, ...searched]
+
+/** A release runs the seeds from 1 to this number. */
+export const releaseSeeds: Readonly<Record<Scenario, number>> = {
+  plain: 1000,
+  erasure: 60,
+  sites: 1000,
+  partitions: 25,
+  growth: 25,
+  members: 25,
+  migration: 50,
+  space: 14,
+  recovery: 500,
+  alerts: 100,
+  roll: 50,
+  archive: 50,
+}
+export const scenarios = Object.keys(releaseSeeds) as readonly Scenario[]
+
+const seedsPerPart = 100
+const mutantShards = 8
+/** As one part, each of these files would take too long for a short search. */
+const shardCounts: Readonly<Record<string, number>> = {
+  'disk-crash': 8,
+  'disk-kill': 3,
+  drills: 3,
+  history: 2,
+  install: 3,
+  large: 2,
+}
+
+/** Long tests that load the whole machine, or that look at its temporary directory. */
+const alone = [
+  'backup',
+  'compose',
+  'compose-secure',
+  'disk-full',
+  'disk-kill',
+  'drain',
+  'drills',
+  'endpoint-cuts',
+  'history',
+  'kubernetes-kubelet',
+  'large',
+  'server-container',
+  'soak',
+  'starved-servers',
+  'upgrade',
+]
+/** Long tests that only compute. */
+const simulated = ['disk-crash', 'disk-crash-points', 'disk-random-crashes', 'disk-rebuilds', 'large-coded-object']
+
+/** The simulator's seeds from 1 to `count`. */
+export function swarmParts(scenario: Scenario, count: number): Part[] {
+  return Array.from({ length: Math.ceil(count / seedsPerPart) }, (_, i) => {
+    const from = i * seedsPerPart + 1
+    const seeds = Math.min(seedsPerPart, count - from + 1)
+    const name = `${scenario === 'plain' ? '' : `${scenario}-`}${from}-${from + seeds - 1}`
+    return swarmPart(name, 'background', [{ scenario, from, seeds }])
+  })
+}
+
+/** Divides the tests of a file: see test/support/shard.ts. */
+function shardsOf({ name, group, command }: Part, count: number): Part[] {
+  return Array.from({ length: count }, (_, i) => ({
+    name: `${name}/${i + 1}`,
+    group,
+    command: ['env', `TEST_SHARD=${i + 1}/${count}`, ...command],
+  }))
+}
+
+function partsOf(inputs: Inputs, files: readonly string[]): Part[] {
+  return files.flatMap((file) => {
+    const name = basename(file)
+    const group = simulated.includes(name) ? 'background' : alone.includes(name) ? 'alone' : 'pairs'
+    const part = filePart(inputs, file, group)
+    const shards = shardCounts[name]
+    return shards === undefined ? [part] : shardsOf(part, shards)
+  })
+}
+
+/** It is defined by subtraction, so that a new file needs no entry. */
+export function longParts(inputs: Inputs): Part[] {
+  const isPlaced = (file: string): boolean => placedFiles.some((place) => isIn(file, place))
+  const files = filesIn(inputs, 'long', ...olderReleases).filter((file) => !isPlaced(file))
+  return [...partsOf(inputs, files), scriptPart('demo', 'alone')]
+}
+
+export function platformParts(inputs: Inputs): Part[] {
+  return partsOf(inputs, filesIn(inputs, ...platform))
+}
+
+/** The files and the mutants of the search. */
+export function searchedParts(inputs: Inputs): Part[] {
+  // Mutants stay out of the background: a test that timed out for lack of a core would count as a find.
+  const mutants = Array.from({ length: mutantShards }, (_, i) =>
+    mutantPart(String(i + 1), 'pairs', ['--shard', `${i + 1}/${mutantShards}`]),
+  )
+  return [...partsOf(inputs, filesIn(inputs, ...searched)), ...mutants]
+}
+
+/** Every long test, every mutant, and fixed seeds. */
+export function allLongParts(inputs: Inputs): Part[] {
+  const swarms = scenarios.flatMap((scenario) => swarmParts(scenario, releaseSeeds[scenario]))
+  return [...longParts(inputs), ...platformParts(inputs), ...searchedParts(inputs), ...swarms]
+}

@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { type LoopFilesystem, loopFilesystems, mountLoopFilesystem } from '../support/disk/loop-filesystem.ts'
 import { requires } from '../support/requires.ts'
-import { detectionTimesMs, installedCommand, untilNamed } from '../support/server/failing-disks.ts'
+import { detectionTimesMs, untilNamed } from '../support/server/failing-disks.ts'
 import { contentOf, expectStored, testMachines } from '../support/server/machines.ts'
 
 requires(...loopFilesystems).describe('real processes: an idle server whose disk dies', () => {
@@ -13,7 +13,6 @@ requires(...loopFilesystems).describe('real processes: an idle server whose disk
 
   it('fails the disk within 30 s, counts from its last success, and uses it again after a restart', async () => {
     const machine = machineOf('a')
-    machine.build = installedCommand
     filesystem = mountLoopFilesystem(machineOf.path('dying'))
     await machine.start(['--init', '--single', '--disk', machine.disk, filesystem.path], { HOLDFAST_BUCKETS: 'photos' })
     await machine.untilHealthy(1)

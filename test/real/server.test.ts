@@ -1,4 +1,7 @@
-/** `holdfast server` from one disk to three machines. The tests share one cluster and run in order. */
+/**
+ * `holdfast server` from one disk to three machines. The two that join have several workers and storage processes.
+ * The tests share one cluster and run in order.
+ */
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +10,16 @@ import { content } from '../support/content.ts'
 import { spawnCli, until } from '../support/processes.ts'
 import { sendRaw } from '../support/s3/requests.ts'
 import { followAdvice } from '../support/server/advice.ts'
-import { childrenOf, expectStored, isAlive, s3Load, testMachines } from '../support/server/machines.ts'
+import {
+  childrenOf,
+  expectManyCoreLayout,
+  expectStored,
+  familyOf,
+  isAlive,
+  manyCoreFlags,
+  s3Load,
+  testMachines,
+} from '../support/server/machines.ts'
 
 describe('real processes: holdfast server', () => {
   const machine = testMachines()
@@ -71,21 +83,23 @@ describe('real processes: holdfast server', () => {
   it('grows to three replicas and three members under load, without a failed request', async () => {
     const [a, b, c] = [machine('a'), machine('b'), machine('c')]
     const load = s3Load(a, 'photos')
-    await b.start(a.joinFlags())
+    await b.start([...manyCoreFlags(b), ...a.joinFlags()])
     const token = await a.ok('token create --uses 1')
     expect(token).to.match(/^\S+\n$/)
     writeFileSync(machine.path('token'), token)
-    await c.start(a.joinFlags(machine.path('token')))
-    await a.untilHealthy(3)
+    await c.start([...manyCoreFlags(c), ...a.joinFlags(machine.path('token'))])
+    await a.untilHealthy(3, 5)
     keys.push(...(await load.stop()))
-    const status = await c.untilHealthy(3)
+    const status = await c.untilHealthy(3, 5)
     expect(status.tolerance?.machines, JSON.stringify(status.tolerance)).to.equal(1)
     const { chunks } = await c.withStore((store) => store.stat('photos', keys[0]!))
-    expect(chunks[0]?.replicas.map(({ node }) => node)).to.have.members(['a', 'b', 'c'])
+    expect(chunks[0]?.replicas.map(({ node }) => node[0])).to.have.members(['a', 'b', 'c'])
   })
 
   it('serves S3 and the console on every machine, with one key', async () => {
     for (const one of [machine('b'), machine('c')]) {
+      expectManyCoreLayout(one)
+      keys.push(...(await s3Load(one, 'photos').stop()))
       expect(one.file.s3).to.include({ accessKeyId: machine('a').file.s3!.accessKeyId })
       await expectStored(one, 'photos', keys.slice(-2))
       const ca = readFileSync(one.file.security!.ca, 'utf8')
@@ -98,7 +112,13 @@ describe('real processes: holdfast server', () => {
     await machine('a').withStore((store) =>
       until('three machines have one', async () => (await store.admin.status()).lastBackup?.machines.length === 3),
     )
-    for (const name of ['a', 'b', 'c']) expect(existsSync(join(machine(name).disk, 'meta-backups'))).to.equal(true)
+    for (const name of ['a', 'b', 'c']) {
+      const disks = machine(name).file.storage.flatMap((node) => node.disks)
+      expect(
+        disks.some((disk) => existsSync(join(disk, 'meta-backups'))),
+        name,
+      ).to.equal(true)
+    }
   })
 
   it('refuses a used token, a duplicate name, and --init on a disk with data', async () => {
@@ -117,8 +137,8 @@ describe('real processes: holdfast server', () => {
     await until('the gateway serves again', async () => (await c.s3('HEAD', '/photos')).status === 200)
     expect(c.file.s3!.pid).to.be.above(0).and.not.equal(killed)
     expect(c.running.output()).to.include('the S3 gateway is restarted')
-    const children = childrenOf(c.running.pid)
-    expect(children).to.have.length(4)
+    expect(childrenOf(c.running.pid)).to.have.length(5)
+    const children = familyOf(c.running.pid)
     c.running.child.kill('SIGKILL')
     await until('the children have ended', () => !children.some(isAlive))
   })
@@ -126,7 +146,7 @@ describe('real processes: holdfast server', () => {
   it('refuses a mistyped disk, and its advice restarts the machine after a power failure', async () => {
     const c = machine('c')
     writeFileSync(join(c.dir, 'cluster.json'), '')
-    const message = await c.refusal(['--disk', `${c.disk}-typo`])
+    const message = await c.refusal(['--disk', `${c.disk}-typo`, `${c.disk}-2`])
     expect(message).to.include(`${c.disk} with data is not given`)
     await followAdvice(c, message)
     await expectStored(c, 'photos', keys.slice(0, 2))
@@ -135,7 +155,8 @@ describe('real processes: holdfast server', () => {
   it('keeps the quorum when two machines restart without their disks, and takes the disks back', async () => {
     const [a, b, c] = [machine('a'), machine('b'), machine('c')]
     await Promise.all([b.stop(), c.stop()])
-    for (const { disk } of [b, c]) renameSync(disk, `${disk}-away`)
+    const disks = [b, c].flatMap(({ disk }) => [disk, `${disk}-2`])
+    for (const disk of disks) renameSync(disk, `${disk}-away`)
     mkdirSync(c.disk)
     await Promise.all([b.start(), c.startAsUnit()])
     await until('the status names both disks', async () => {
@@ -145,8 +166,8 @@ describe('real processes: holdfast server', () => {
     await expectStored(c, 'photos', keys.slice(0, 2))
     expect([existsSync(b.disk), readdirSync(c.disk)]).to.eql([false, []])
     const before = c.file.storage
-    for (const { disk } of [b, c]) renameSync(`${disk}-away`, disk)
-    await a.untilHealthy(3)
+    for (const disk of disks) renameSync(`${disk}-away`, disk)
+    await a.untilHealthy(3, 5)
     expect(c.file.storage, 'no process was restarted').to.eql(before)
     expect((await c.stop())?.code).to.equal(0)
     expect(c.file.pid).to.equal(0)

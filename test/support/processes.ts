@@ -7,10 +7,20 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { isPortFree } from '../../src/main/local/ports.ts'
 import { cliPath } from '../../src/main/supervisor/node-process.ts'
 
 export { cliPath }
+
+/** The `holdfast` that users run. It sets the flags of V8 and glibc for a server. */
+export const installedCommand: string = fileURLToPath(new URL('../../../bin/holdfast', import.meta.url))
+
+/** The words that start this build as users do. bin/holdfast runs dist/, so the build of a mutant cannot use it. */
+export const holdfastCommand: readonly [string, ...string[]] =
+  cliPath === fileURLToPath(new URL('../../../dist/src/main/cli.js', import.meta.url))
+    ? [installedCommand]
+    : [process.execPath, cliPath]
 
 /** How one command of the CLI ended. */
 export interface Ended {
@@ -61,6 +71,13 @@ export function spawnCli(args: readonly string[], options: SpawnOptions = {}): R
   return spawnProgram(process.execPath, [options.cli ?? cliPath, ...args], options)
 }
 
+/** Starts `holdfast server ARGS`, through bin/holdfast unless `options.cli` names another build. */
+export function spawnServer(args: readonly string[], options: SpawnOptions = {}): Running {
+  if ((options.cli ?? cliPath) !== cliPath) return spawnCli(['server', ...args], options)
+  const [program, ...words] = holdfastCommand
+  return spawnProgram(program, [...words, 'server', ...args], options)
+}
+
 /** Runs a shell script to its end; `$0` is node, `$1` the command line of this build, `$2` and so on are `args`. */
 export async function shell(script: string, ...args: string[]): Promise<Ended> {
   return await spawnProgram('sh', ['-c', script, process.execPath, cliPath, ...args]).ended
@@ -73,7 +90,10 @@ export function spawnProgram(program: string, args: readonly string[], options: 
     stdio: ['pipe', 'pipe', 'pipe'],
     // No result may depend on this machine's free space or cores. A release would warn of the unknown variables.
     env: environment({
-      ...(args.includes(cliPath) && { HOLDFAST_SPACE_WARNING: '0', HOLDFAST_CORES: '2' }),
+      ...((program === installedCommand || args.includes(cliPath)) && {
+        HOLDFAST_SPACE_WARNING: '0',
+        HOLDFAST_CORES: '2',
+      }),
       ...options.env,
     }),
     ...(cwd === undefined ? {} : { cwd }),

@@ -2,9 +2,8 @@
 
 import { readFileSync } from 'node:fs'
 import { expect } from 'chai'
-import { spawnProgram } from '../../support/processes.ts'
+import { installedCommand, spawnProgram } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
-import { installedCommand } from '../../support/server/failing-disks.ts'
 import { childrenOf, contentOf, expectStored, testMachines, untilReady } from '../../support/server/machines.ts'
 
 requires('strace').describe('the main thread of a server', () => {

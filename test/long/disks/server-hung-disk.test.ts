@@ -6,7 +6,7 @@ import { loopFilesystems, mountLoopFilesystem } from '../../support/disk/loop-fi
 import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { followAdvice } from '../../support/server/advice.ts'
-import { detectionTimesMs, installedCommand, untilNamed } from '../../support/server/failing-disks.ts'
+import { detectionTimesMs, untilNamed } from '../../support/server/failing-disks.ts'
 import { childrenOf, contentOf, expectStored, isAlive, testMachines } from '../../support/server/machines.ts'
 
 const hangs = [
@@ -33,7 +33,6 @@ function defineTests(mount: (path: string) => Promise<HangingFilesystem>, flags:
 
   it('serves all requests meanwhile, and names only that disk within 30 s', async () => {
     const machine = machineOf('a')
-    machine.build = installedCommand
     filesystem = await mount(machineOf.path('hanging'))
     // The first disk has a journal too.
     const disks = [filesystem.path, ...['b', 'c', 'd'].map((name) => machineOf.path(name))]

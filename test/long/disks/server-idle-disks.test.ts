@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'chai'
 import { type LoopFilesystem, loopFilesystems, mountLoopFilesystem } from '../../support/disk/loop-filesystem.ts'
 import { requires } from '../../support/requires.ts'
-import { detectionTimesMs, installedCommand, untilNamed } from '../../support/server/failing-disks.ts'
+import { detectionTimesMs, untilNamed } from '../../support/server/failing-disks.ts'
 import { contentOf, expectStored, s3Load, testMachines } from '../../support/server/machines.ts'
 
 /** Makes ext4 report an error, after which it refuses all writes. */
@@ -24,7 +24,6 @@ requires(...loopFilesystems).describe('an idle server whose disks break', () => 
 
   it('names each within 30 s, and keeps the others', async () => {
     const machine = machineOf('a')
-    machine.build = installedCommand
     const mount = (name: string): LoopFilesystem => {
       filesystems.push(mountLoopFilesystem(machineOf.path(name), 'ext4'))
       return filesystems.at(-1)!
@@ -59,7 +58,6 @@ describe('a server that runs for 7 % of the time', () => {
 
   it('fails no disk', async () => {
     const machine = machineOf('a')
-    machine.build = installedCommand
     await machine.start(['--init', '--single', '--disk', machine.disk, machineOf.path('b')], {
       HOLDFAST_BUCKETS: 'photos',
     })

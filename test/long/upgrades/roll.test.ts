@@ -1,4 +1,4 @@
-/** `upgrade --roll` on three default servers under load, with stripes and a volume. The tests run in order. */
+/** `upgrade --roll` on three servers with several workers and storage processes, under load, with stripes and a volume. The tests run in order. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,13 @@ import { expect } from 'chai'
 import { connect, type RollReport, type Store } from '../../../src/main/index.ts'
 import { content } from '../../support/content.ts'
 import { spawnCli, until } from '../../support/processes.ts'
-import { contentOf, type TestMachine, testMachines } from '../../support/server/machines.ts'
+import {
+  contentOf,
+  expectManyCoreLayout,
+  manyCoreFlags,
+  type TestMachine,
+  testMachines,
+} from '../../support/server/machines.ts'
 import { installRelease, LaunchedServer, type ReleaseChanges } from '../../support/server/releases.ts'
 import { startReceiver } from '../../support/webhook-receiver.ts'
 
@@ -90,17 +96,16 @@ describe('long: a rolling upgrade of three servers', function () {
     expect(code, stderr).to.equal(exitCode)
     const report = JSON.parse(stdout) as RollReport
     expect(report.client?.failed).to.equal(0)
-    expect((await store.admin.status()).nodes.map(({ mode }) => mode)).to.eql(['active', 'active', 'active'])
+    expect((await store.admin.status()).nodes.map(({ mode }) => mode)).to.eql(Array(6).fill('active'))
     return report
   }
 
   before(async () => {
     install('1.0.0')
     for (const one of all()) {
-      const disks = ['--disk', `${one.disk}-1`, `${one.disk}-2`]
-      await one.start([...disks, ...(one.name === 'a' ? ['--init'] : machine('a').joinFlags())])
+      await one.start([...manyCoreFlags(one), ...(one.name === 'a' ? ['--init'] : machine('a').joinFlags())])
     }
-    await machine('a').untilHealthy(3)
+    await machine('a').untilHealthy(3, 6)
     await Promise.all(all().map((one) => one.stop()))
     units.push(...all().map((one) => new LaunchedServer(one, () => newest)))
     await until('all are ready', () => all().every((one) => one.running.output().includes('holdfast is ready')))
@@ -123,6 +128,7 @@ describe('long: a rolling upgrade of three servers', function () {
       expect(await machine('a').ok('upgrade')).to.match(/^a +1\.0\.0 +1\.0\.0 1\.0\.1 +ready/m)
       expect((await machine('a').cli('status')).stdout).to.include('release 1.0.1 is installed on a, b, c')
       const { backup, machines } = await roll('', 0)
+      all().forEach(expectManyCoreLayout)
       expect(backup?.index).to.be.above(0)
       expect(machines.map(({ result }) => result)).to.eql(['done', 'done', 'done'])
       expect(units.map(({ runs }) => runs.map(({ child }) => child.exitCode))).to.eql(Array(3).fill([75, null]))
@@ -160,7 +166,7 @@ describe('long: a rolling upgrade of three servers', function () {
     expect((await command.ended).code).to.equal(130)
     await until('it keeps the release', () => machine(name).running.output().includes('release 1.0.0 serves'))
     expect(await running()).to.eql(all().map((one) => (one.name === name ? '1.0.0' : '1.0.1')))
-    await machine('a').untilHealthy(3)
+    await machine('a').untilHealthy(3, 6)
     await machine('a').ok('fsck --deep')
   })
 })

@@ -9,7 +9,7 @@ import { readClusterFile } from '../../../src/main/local/cluster-file.ts'
 import { addressOf } from '../../../src/model/address.ts'
 import type { LoadResult } from '../endpoint/load.ts'
 import { type Machine, Network, type Program } from '../endpoint/network.ts'
-import { cliPath, until } from '../processes.ts'
+import { cliPath, holdfastCommand, until } from '../processes.ts'
 import type { LoadCommand } from './load-program.ts'
 import { hasAddress, startUnit } from './unit.ts'
 
@@ -28,7 +28,7 @@ export class Server {
   }
 
   async start(...flags: string[]): Promise<void> {
-    const program = this.machine.spawn([process.execPath, cliPath, 'server', '--data', this.dir, ...flags])
+    const program = this.machine.spawn([...holdfastCommand, 'server', '--data', this.dir, ...flags])
     this.program = program
     await until(
       `${this.machine.name} is ready`,

@@ -1,12 +1,8 @@
 /** Checks on a `holdfast server` machine with a disk that has died or hangs. */
 
-import { fileURLToPath } from 'node:url'
 import { expect } from 'chai'
 import { until } from '../processes.ts'
 import type { TestMachine } from './machines.ts'
-
-/** For `TestMachine.build`. Unlike an ES module, it runs before Node.js has started its thread pool. */
-export const installedCommand: string = fileURLToPath(new URL('../../../../bin/holdfast', import.meta.url))
 
 /** Resolves when a finding of that code names the disk. */
 export async function untilNamed(machine: TestMachine, code: string, path: string, withinMs = 30_000): Promise<void> {

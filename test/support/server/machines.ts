@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { type ClusterStatus, connect, type Store } from '../../../src/main/index.ts'
 import { type ClusterFile, readClusterFile } from '../../../src/main/local/cluster-file.ts'
-import { cliPath, type Ended, freePort, type Running, runCli, spawnCli, until } from '../processes.ts'
-import { type RawReply, sendRaw, signedHeaders } from '../s3/requests.ts'
+import { cliPath, type Ended, freePort, type Running, runCli, spawnServer, until } from '../processes.ts'
+import { type RawReply, type RawRequest, sendRaw, signedHeaders } from '../s3/requests.ts'
 
 type Variables = Readonly<Record<string, string>>
 
@@ -21,7 +21,7 @@ export class TestMachine {
   readonly name: string
   readonly host: string
   readonly port: number
-  /** The command line that the server runs, which may be that of a release. */
+  /** The command line of the build that the server runs. This build starts through bin/holdfast. */
   build = cliPath
 
   constructor(root: string, name: string, host: string, port: number) {
@@ -50,7 +50,7 @@ export class TestMachine {
   spawn(flags: readonly string[], env: Variables = {}): Running {
     const disk = flags.includes('--disk') ? [] : ['--disk', this.disk]
     const place = ['--machine', this.name, '--listen', this.host, '--port', String(this.port)]
-    return spawnCli(['server', '--data', this.dir, ...disk, ...place, ...flags], { env, cli: this.build })
+    return spawnServer(['--data', this.dir, ...disk, ...place, ...flags], { env, cli: this.build })
   }
 
   /** Starts it without waiting. Default: the command of the last start. */
@@ -73,7 +73,7 @@ export class TestMachine {
 
   /** Starts it with only `--data`, as the systemd unit does. */
   async startAsUnit(): Promise<void> {
-    await untilReady(this.adopt(spawnCli(['server', '--data', this.dir])))
+    await untilReady(this.adopt(spawnServer(['--data', this.dir])))
   }
 
   async stop(): Promise<Ended | undefined> {
@@ -85,8 +85,9 @@ export class TestMachine {
   async kill(): Promise<void> {
     const { pid, child, ended } = this.running
     child.kill('SIGSTOP')
-    const children = childrenOf(pid)
-    for (const one of [...children, pid]) process.kill(one, 'SIGKILL')
+    const children = familyOf(pid).slice(1)
+    // The workers of a gateway come before it, because they end by themselves when it has died.
+    for (const one of [...children.toReversed(), pid]) signalIfAlive(one, 'SIGKILL')
     await ended
     await until('its children have ended', () => !children.some(isAlive))
   }
@@ -154,13 +155,17 @@ export class TestMachine {
 
   /** One S3 request with the key and the CA of cluster.json, without retries. */
   async s3(method: string, path: string, body?: string | Uint8Array): Promise<RawReply> {
+    return await this.s3Client()({ method, path, ...(body && { body }) })
+  }
+
+  /** The same for many requests. It keeps the settings while the machine restarts and rewrites cluster.json. */
+  s3Client(): (request: RawRequest) => Promise<RawReply> {
     const { s3, security } = this.file
-    const headers = await signedHeaders(s3!.endpoint, s3!, { method, path })
-    return await sendRaw(
-      s3!.endpoint,
-      { method, path, headers, ...(body && { body }) },
-      readFileSync(security!.ca, 'utf8'),
-    )
+    const ca = readFileSync(security!.ca, 'utf8')
+    return async (request) => {
+      const headers = await signedHeaders(s3!.endpoint, s3!, request)
+      return await sendRaw(s3!.endpoint, { ...request, headers }, ca)
+    }
   }
 }
 
@@ -172,6 +177,36 @@ export async function untilReady(running: Running): Promise<void> {
 
 export function childrenOf(pid: number): number[] {
   return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
+}
+
+/** A process and its descendants, each before its children. */
+export function familyOf(pid: number): number[] {
+  try {
+    return [pid, ...childrenOf(pid).flatMap(familyOf)]
+  } catch {
+    // It has just ended.
+    return []
+  }
+}
+
+/** A process may start short-lived helpers. */
+export function signalIfAlive(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
+  }
+}
+
+/** Flags for the layout of a machine with many cores. On loopback, a server would choose one storage process. */
+export function manyCoreFlags({ disk }: TestMachine): string[] {
+  return ['--gateway-workers', '2', '--storage-processes', '2', '--disk', disk, `${disk}-2`]
+}
+
+/** Fails unless the machine runs the processes of `manyCoreFlags`. */
+export function expectManyCoreLayout({ file }: TestMachine): void {
+  expect(new Set(file.storage.map(({ pid }) => pid)).size, 'storage processes').to.equal(2)
+  expect(childrenOf(file.s3!.pid), 'gateway workers').to.have.length(2)
 }
 
 /** False for a zombie too: its parent may be an init that does not reap. */

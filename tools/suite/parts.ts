@@ -21,7 +21,7 @@ import { shardOf } from './slices.ts'
 export const guarantees: Readonly<Record<string, readonly string[]>> = {
   Durability: ['real/write-concerns', 'real/disk-kill'],
   Integrity: ['real/corruption'],
-  Consistency: ['real/history'],
+  Consistency: ['real/history', 'real/server-history'],
   'Machine failure': ['long/address/three-servers'],
   'Metadata loss': ['long/backups/lose-metadata'],
   'Old or damaged metadata': ['real/server-rollback', 'real/server-meta-damage'],

@@ -14,7 +14,7 @@ import {
 } from './part.ts'
 
 /** Files outside test/long that count as long tests. */
-export const olderReleases: readonly string[] = ['real/compatibility-0-2', 'real/compatibility-0-3']
+export const olderReleases: readonly string[] = ['0-2', '0-3', '0-4'].map((name) => `real/compatibility-${name}`)
 
 /** Packages, containers, installers, balancers and upgrades from old releases. */
 const platform = [

@@ -41,6 +41,8 @@ export interface KvEntry {
 
 /** A consistent view; must be closed. */
 export interface KvSnapshot {
+  /** Snapshots of one generation share the memory that they keep in use. Each generation keeps up to two write buffers. */
+  readonly generation?: number
   get(key: Uint8Array): Promise<Uint8Array | undefined>
   iterate(range: KvRange): AsyncIterable<KvEntry>
   close(): Promise<void>
@@ -52,6 +54,8 @@ export const tablesCheckedAtStart = 16
 export interface Kv {
   /** Absent if the store has no such files. */
   readonly tables?: KvTables | undefined
+  /** An earlier release opened it last, so a deleted record may have come back (docs/design/leveldb.md). */
+  readonly isInherited?: boolean | undefined
   get(key: Uint8Array): Promise<Uint8Array | undefined>
   /** For apply, which must be synchronous. Blocks for a cached read, and rarely for a disk read. */
   getSync(key: Uint8Array): Uint8Array | undefined
@@ -59,6 +63,8 @@ export interface Kv {
   /** Entries of a consistent view taken when the iteration starts. */
   iterate(range: KvRange): AsyncIterable<KvEntry>
   snapshot(): KvSnapshot
+  /** Frees the replaced files that snapshots keep. Reads of those snapshots then fail with NO_SPACE. */
+  endOldSnapshots?(): void
   /** Makes every batch that has returned durable, in sorted tables. Rejects unless that is certain. */
   flush(): Promise<void>
   /** The size of its tables at the last flush, or later. */

@@ -13,6 +13,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { concatBytes, emptyBytes } from '../../base/bytes.ts'
 import { byNumber, checkTableFile, Damage, FilesInUse, piecesOf, readManifest } from './check.ts'
+import { isUnfinished } from './database.ts'
 import { checkCompacted } from './tables/unchecked.ts'
 
 /** A batch begins with the sequence number of its first write, u64, and the number of its writes, u32. */
@@ -21,6 +22,7 @@ const batchHeaderBytes = 12
 /** Yields a message for each damaged file and undefined for each intact one. `isOpen`: the store is in use. */
 export async function* findCorruption(directory: string, isOpen: boolean): AsyncGenerator<string | undefined> {
   const names = (await orMissing(readdir(directory))) ?? []
+  if (await isUnfinished(directory)) return
   const files = new FilesInUse()
   // LevelDB creates CURRENT first. Without it, LevelDB would treat the newest log as the whole store.
   const lacksCurrent = !isOpen && !names.includes('CURRENT') && names.some((name) => /^\d+\.(log|ldb|sst)$/.test(name))

@@ -14,6 +14,7 @@
 import { readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Level } from 'level'
+import { WriteGate } from './write-gate.ts'
 
 /** The package's types leave this method out. */
 interface Compacting {
@@ -28,23 +29,14 @@ const concurrentAttempts = 4
 /** Flushes one open database. All writes to the database must go through `write`. */
 export class LevelFlusher {
   readonly #db: Level<Uint8Array, Uint8Array>
-  #writes = 0
-  #onNoWrites: (() => void) | undefined
-  /** Set while writes must wait. Never rejects. */
-  #exclusive: Promise<void> | undefined
+  readonly #gate = new WriteGate()
 
   constructor(db: Level<Uint8Array, Uint8Array>) {
     this.#db = db
   }
 
-  async write(work: () => Promise<void>): Promise<void> {
-    while (this.#exclusive !== undefined) await this.#exclusive
-    this.#writes++
-    try {
-      await work()
-    } finally {
-      if (--this.#writes === 0) this.#onNoWrites?.()
-    }
+  write(work: () => Promise<void>): Promise<void> {
+    return this.#gate.write(work)
   }
 
   /** Resolves when every write that had returned before the call is in a synced table. */
@@ -59,7 +51,7 @@ export class LevelFlusher {
       await this.#compact()
       if (await isProven()) return
     }
-    await this.#compactAlone()
+    await this.#gate.alone(() => this.#compact())
     if (await isProven()) return
     await this.#throwCause()
     // The obstacle has just gone away, so the caller may try again.
@@ -73,26 +65,6 @@ export class LevelFlusher {
 
   #compact(): Promise<void> {
     return (this.#db as unknown as Compacting).compactRange(...unusedRange, { keyEncoding: 'view' })
-  }
-
-  async #compactAlone(): Promise<void> {
-    while (this.#exclusive !== undefined) await this.#exclusive
-    let release: () => void = () => undefined
-    this.#exclusive = new Promise((resolve) => {
-      release = resolve
-    })
-    try {
-      if (this.#writes > 0) {
-        await new Promise<void>((resolve) => {
-          this.#onNoWrites = resolve
-        })
-      }
-      await this.#compact()
-    } finally {
-      this.#onNoWrites = undefined
-      this.#exclusive = undefined
-      release()
-    }
   }
 
   /** Provokes the error that LevelDB hid, because callers treat a full disk differently from a broken one. */

@@ -170,6 +170,7 @@ describe('verified LevelDB store', () => {
       const kv = await VerifiedStore.over({
         directory: location,
         unchecked,
+        bufferBytes: 2 ** 20,
         plain: () => plain,
         preload: async () => undefined,
         guard: (work) => work(),

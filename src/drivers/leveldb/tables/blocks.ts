@@ -1,10 +1,13 @@
 /** Searches the verified blocks of a LevelDB table (its doc/table_format.md). */
 
+import { emptyBytes } from '../../../base/bytes.ts'
 import { keyTagBytes } from '../check.ts'
 
 export interface BlockEntry {
   readonly isMatch: boolean
   readonly isDelete: boolean
+  /** Rises with each write to the store. */
+  readonly sequence: number
   /** A view of the block. */
   readonly value: Uint8Array
 }
@@ -43,10 +46,26 @@ export class BlockSearch {
       return {
         isMatch: order === 0,
         isDelete: this.#key[this.#keyLength] === 0,
+        sequence: this.#sequence(),
         value: block.subarray(this.#valueAt, this.#at),
       }
     }
     return undefined
+  }
+
+  /** Visits the entries in order. The key is valid during the call. */
+  forEach(block: Uint8Array, visit: (key: Uint8Array, sequence: number) => void): void {
+    const restarts = wordAt(block, block.length - 4)
+    const end = restarts === 0 ? 0 : block.length - 4 * (restarts + 1)
+    for (this.#at = 0; this.#at < end; ) {
+      this.#compareNext(block, emptyBytes)
+      visit(this.#key.subarray(0, this.#keyLength), this.#sequence())
+    }
+  }
+
+  #sequence(): number {
+    const at = this.#keyLength
+    return (wordAt(this.#key, at + 4) >>> 0) * 2 ** 24 + (wordAt(this.#key, at) >>> 8)
   }
 
   #compareNext(block: Uint8Array, key: Uint8Array): number {

@@ -70,6 +70,16 @@ export class Levels {
     this.bytes -= table.bytes
   }
 
+  get depth(): number {
+    return this.#levels.length
+  }
+
+  /** The first table of a sorted level that has a key beyond `key`, or its very first. */
+  after(level: number, key: Uint8Array | undefined): Table | undefined {
+    const tables = this.#levels[level] ?? []
+    return tables[search(tables, ({ last }) => key !== undefined && compareBytes(last, key) <= 0)]
+  }
+
   /** The tables that may have keys from `first` to `last` inclusive. For one key, newer versions come first. */
   overlapping(first: Uint8Array, last: Uint8Array | undefined): Table[] {
     const found: Table[] = []

@@ -20,13 +20,13 @@ export class TablesInUse extends FilesInUse {
 }
 
 export class LiveManifest extends TablesInUse {
-  readonly #path: string
+  readonly path: string
   #followedBytes = 0
   #removed: number[] = []
 
   constructor(path: string) {
     super()
-    this.#path = path
+    this.path = path
   }
 
   override remove(number: number): void {
@@ -54,7 +54,7 @@ export class LiveManifest extends TablesInUse {
   }
 
   #readFrom(start: number): Uint8Array {
-    const file = openSync(this.#path, 'r')
+    const file = openSync(this.path, 'r')
     try {
       const bytes = new Uint8Array(Math.max(0, fstatSync(file).size - start))
       return bytes.subarray(0, readSync(file, bytes, 0, bytes.length, start))

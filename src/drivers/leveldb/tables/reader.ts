@@ -95,6 +95,11 @@ export class TableReader {
     }
   }
 
+  /** The data blocks in order. Throws like `find`. */
+  *blocks(table: Table): Generator<Uint8Array> {
+    for (const handle of handlesOf(this.#head(table).index)) yield this.#block(table, handle)
+  }
+
   #find(table: Table, key: Uint8Array, hash: number): BlockEntry | undefined {
     const { index, meta, filters } = this.#heads.get(table.number) ?? this.#heads.set(table.number, this.#head(table))
     const listed = this.#search.seek(index, key)

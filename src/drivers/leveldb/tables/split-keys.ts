@@ -18,16 +18,21 @@ export class SplitKeyWatch extends LiveManifest {
 
   override add(facts: TableFacts): void {
     super.add(facts)
-    const { level, first, last } = this.levels.get(facts.number) as Table
-    if (level === 0) return
-    for (const key of [first, last]) {
-      if (this.levels.overlapping(key, key).filter((table) => table.level === level).length > 1)
-        this.splitKeys.push(key)
-    }
+    const { first, last } = this.levels.get(facts.number) as Table
+    for (const key of [first, last]) if (this.isSplit(key, facts.level)) this.splitKeys.push(key)
+  }
+
+  /** In `level`, or in any. */
+  isSplit(key: Uint8Array, level?: number): boolean {
+    const levels = this.levels.overlapping(key, key).map((table) => table.level)
+    return levels.some((one, at) => one > 0 && one === levels[at + 1] && one === (level ?? one))
   }
 }
 
-/** How often a key was split in the store's current or last run, including the splits that the run began with. */
+/**
+ * How often a key was split in the store's current or last run, including the splits that the run began with.
+ * @public The tests' measure of a store's health.
+ */
 export async function splitKeysOf(directory: string): Promise<number> {
   const watch = await SplitKeyWatch.of(directory)
   watch.follow()

@@ -14,6 +14,8 @@ import { join } from 'node:path'
 import { compareBytes, emptyBytes } from '../../../base/bytes.ts'
 import type { Kv, KvEntry, KvOperation, KvRange, KvSnapshot } from '../../../ports/kv.ts'
 import { currentManifest, Damage } from '../check.ts'
+import type { ScanCheck } from '../reads/scan.ts'
+import { bufferBytesOf } from '../reads/snapshot-guard.ts'
 import { bloomHash } from './blocks.ts'
 import type { Table } from './levels.ts'
 import { LiveManifest } from './manifest.ts'
@@ -27,12 +29,11 @@ const coldReads = 64
 /** More keys between two flushes would give the filter of recent keys too many false positives. */
 const flushKeys = 400_000
 
-/** Runs before a scan returns `keys`, which are empty at its end. */
-export type ScanCheck = (range: KvRange, keys: readonly Uint8Array[]) => Promise<void>
-
 export interface StoreParts {
   readonly directory: string
   readonly unchecked: UncheckedTables
+  /** The size of LevelDB's write buffer. */
+  readonly bufferBytes: number
   /** The store as LevelDB reads it. */
   plain(check: ScanCheck): Kv
   /** Brings a key's blocks into the page cache, without counting as a lookup. */
@@ -51,7 +52,9 @@ export class VerifiedStore implements Kv {
   readonly #merged = new Set<Table>()
   #flushing: Promise<unknown> = Promise.resolve()
   #flushes = 0
+  #flushesDue = 0
   #unflushedKeys = 0
+  #unflushedBytes = 0
   #isReadable = false
   #preloads = 0
   #damage: Damage | undefined
@@ -96,6 +99,10 @@ export class VerifiedStore implements Kv {
     return this.#plain.iterate(range)
   }
 
+  endOldSnapshots(): void {
+    this.#plain.endOldSnapshots?.()
+  }
+
   snapshot(): KvSnapshot {
     const [view, flushes] = [this.#plain.snapshot(), this.#flushes]
     // Until the next flush, all keys that differ from the snapshot are recent.
@@ -103,15 +110,20 @@ export class VerifiedStore implements Kv {
   }
 
   batch(operations: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
+    // While the write buffer may be full, every write ends the cheap form of all snapshots (snapshot-guard.ts).
+    const isDue = this.#unflushedKeys > flushKeys || this.#unflushedBytes > this.#parts.bufferBytes
     // If this flush fails, LevelDB only answers more reads.
-    if (this.#unflushedKeys > flushKeys) this.flush().catch(() => undefined)
+    if (isDue && this.#flushesDue === 0) this.flush().catch(() => undefined)
     this.#unflushedKeys += operations.length
+    this.#unflushedBytes += bufferBytesOf(operations)
     const endWrite = this.#recent.beginWrite(operations.map(({ key }) => bloomHash(key)))
     return this.#plain.batch(operations, options).finally(endWrite)
   }
 
   flush(): Promise<void> {
     this.#unflushedKeys = 0
+    this.#unflushedBytes = 0
+    this.#flushesDue++
     const flushed = this.#flushing.then(async () => {
       this.#recent.beginFlush()
       await this.#plain.flush()
@@ -119,7 +131,7 @@ export class VerifiedStore implements Kv {
       this.#recent.flushed()
       this.#flushes++
     })
-    this.#flushing = flushed.catch(() => undefined)
+    this.#flushing = flushed.catch(() => undefined).then(() => this.#flushesDue--)
     return flushed
   }
 

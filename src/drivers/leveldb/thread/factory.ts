@@ -14,7 +14,7 @@ import { ChurnMap } from '../../../base/churn-map.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Kv, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
 import { createLevelFactory } from '../kv.ts'
-import { Lookups } from '../lookups.ts'
+import { Lookups } from '../reads/lookups.ts'
 import { memoryVariables } from '../memory.ts'
 import { decodeError, type Item, type Order, pack, type Reply, type Request, unpack } from './messages.ts'
 
@@ -104,8 +104,8 @@ async function* iterate(thread: IndexThread, store: number, { gte, lt, ...rest }
       for (let at = 0; at + 1 < items.length; at += 2) yield { key: items[at], value: items[at + 1] } as KvEntry
     }
   } finally {
-    // Not awaited, because the thread may hang. It fails only if the store is closed, which ends the scan too.
-    if (!isOver) thread.call({ kind: 'endScan', store, scan }).catch(() => undefined)
+    // This reports a read error that LevelDB has passed over.
+    if (!isOver) await thread.call({ kind: 'endScan', store, scan })
   }
 }
 
@@ -115,12 +115,13 @@ function unsupported(): never {
 
 async function open(thread: IndexThread, directory: string, name: string): Promise<Kv> {
   const store = ++lastId
-  await thread.call({ kind: 'open', store, directory, name })
+  const isInherited = (await thread.call({ kind: 'open', store, directory, name })).length > 0
   thread.stores++
   const getMany = (keys: Uint8Array[]): Promise<Item[]> => thread.call({ kind: 'get', store, keys: pack(keys) })
   const lookups = new Lookups({ getMany, get: async (key) => (await getMany([key]))[0] })
   let closed: Promise<void> | undefined
   return {
+    isInherited,
     get: (key) => lookups.get(key),
     tables: {
       bytes: async (span) => getU64((await thread.call({ kind: 'measure', store, span }))[0] as Uint8Array, 0),

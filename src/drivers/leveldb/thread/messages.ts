@@ -4,6 +4,7 @@ import { type ErrorCode, isStoreError, StoreError } from '../../../model/errors.
 import type { KvRange, KvSpan } from '../../../ports/kv.ts'
 
 export type Order =
+  /** The reply has an item if the store is inherited. */
   | { readonly kind: 'open'; readonly store: number; readonly directory: string; readonly name: string }
   | { readonly kind: 'probeLock'; readonly directory: string; readonly name: string }
   | { readonly kind: 'get'; readonly store: number; readonly keys: Packed }

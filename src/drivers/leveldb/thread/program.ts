@@ -82,18 +82,21 @@ async function execute(order: Order): Promise<Packed | undefined> {
     return (await loading).createLevelFactory(order.directory).probeLock?.(order.name).then(noResult)
   if (order.kind === 'open') {
     const kv = await (await loading).createLevelFactory(order.directory, factoryOptions).open(order.name)
-    return void stores.set(order.store, { kv, scans: new Map() })
+    stores.set(order.store, { kv, scans: new Map() })
+    return kv.isInherited === true ? pack([undefined]) : undefined
   }
   const store = stores.get(order.store)
+  if (order.kind === 'endScan') {
+    const entries = store?.scans.get(order.scan)
+    store?.scans.delete(order.scan)
+    return entries?.return?.().then(noResult)
+  }
   if (store === undefined) throw new StoreError('IO', 'use a store: it is closed')
   switch (order.kind) {
     case 'get':
       return pack(await get(store.kv, unpack(order.keys) as Uint8Array[]))
     case 'scan':
       return pack(await continueScan(store, order.scan, order.range))
-    case 'endScan':
-      await store.scans.get(order.scan)?.return?.()
-      return void store.scans.delete(order.scan)
     case 'batch':
       return store.kv.batch(operationsOf(unpack(order.pairs, 'subarray')), order).then(noResult)
     case 'measure': {

@@ -60,6 +60,7 @@ function monitoredKv(kv: Kv, watch: IoMonitor): Kv {
   const lookup = { kind: 'lookup', place: 'index', needsNoSlot: true } as const
   const { tables } = kv
   return {
+    isInherited: kv.isInherited,
     tables: tables && {
       bytes: (span) => watch.run({ ...quiet, place: 'index' }, () => tables.bytes(span)),
       compact: (span) => watch.run(compacting, () => tables.compact(span)),
@@ -94,13 +95,14 @@ async function* monitoredIterate(kv: Kv, range: KvRange, watch: IoMonitor): Asyn
     }
     return read
   }
+  let isOver = false
   try {
-    for (;;) {
+    while (!isOver) {
       const read = await watch.run({ kind: 'lookup', place: 'index' }, step)
+      isOver = read.length < count
       for (const entry of read) yield entry
-      if (read.length < count) return
     }
   } finally {
-    if (!watch.hung) await entries.return?.()
+    if (!watch.hung && !isOver) await watch.run({ kind: 'lookup', place: 'index' }, async () => entries.return?.())
   }
 }

@@ -1,8 +1,8 @@
 /** Batched lookups: each caller gets its own result. */
 
 import { expect } from 'chai'
-import { type KeyReader, Lookups } from '../../../src/drivers/leveldb/lookups.ts'
-import { turn } from '../../support/turns.ts'
+import { type KeyReader, Lookups } from '../../../../src/drivers/leveldb/reads/lookups.ts'
+import { turn } from '../../../support/turns.ts'
 
 const keyOf = (value: number): Uint8Array => Uint8Array.of(value)
 

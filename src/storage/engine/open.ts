@@ -28,6 +28,7 @@ import { IoMonitor, monitorExtents, monitorFiles } from './health/monitored-io.t
 import { monitorKv } from './health/monitored-kv.ts'
 import { checkOwner, createIdentity, identityGone, readIdentity } from './recovery/identity-file.ts'
 import { hasRoomForCopies, indexBytesDefault } from './index/small-copies.ts'
+import type { ChunkIndex } from './index/chunk-index.ts'
 import { SpaceAccounting } from './index/space-accounting.ts'
 import { useOf } from './log/read-header.ts'
 import { type IndexState, loadIndex, rebuildDone, refuseInUse, requestRebuild } from './index/state.ts'
@@ -207,6 +208,7 @@ async function assembleOver(
   await dropTail({ table, index, ledger, sum }, replayed, deps.extents.arena(sectorBytes))
   // Later records free records that are lost, so the log's accounting is wrong. Recount from the index.
   if (replayed.damage.length > 0 || lost.size > 0) ledger.recount(await index.recount())
+  else if (state.isInherited) await countReturnedRecords(deps, path, index, ledger)
   table.addLiveBytes(ledger.totalLiveBytes)
 
   const task = taskOf(deps, 'save the index', { instance: path })
@@ -252,6 +254,22 @@ async function assembleOver(
   const unsized = fullestFirst(ledger, unexamined)
   const accounting = { unsized, index, ledger, table, checkpointer, log, space, idMax, guard: state.guard }
   return { ...accounting, identity, clean, rebuilt: rebuilt || state.unreported, replayed, lost, suspicious }
+}
+
+/**
+ * The delete of a record that came back would free its bytes a second time, and its extent could be recycled with other chunks
+ * in it. Once such a record is counted, it is an ordinary stray.
+ */
+async function countReturnedRecords(
+  { log }: DiskDeps,
+  disk: string,
+  index: ChunkIndex,
+  ledger: SpaceAccounting,
+): Promise<void> {
+  const counted = await index.recount()
+  if (!ledger.isBelow(counted)) return
+  log.warn('the index has records of deleted chunks, which are deleted again', { disk })
+  ledger.recount(counted)
 }
 
 /**

@@ -86,6 +86,11 @@ export class SpaceAccounting {
     for (const [extent, bytes] of pinned) this.#pinned.set(extent, bytes)
   }
 
+  /** True if the index has records that the log has freed. */
+  isBelow({ chunks, live }: Recount): boolean {
+    return chunks > this.#chunks || [...live].some(([extent, bytes]) => bytes > this.liveBytes(extent))
+  }
+
   /** At startup, if the log lacks records: takes the figures from the index. */
   recount({ chunks, live, exact }: Recount): void {
     this.#digests?.invalidate()

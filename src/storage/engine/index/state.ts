@@ -47,6 +47,8 @@ export interface IndexState {
   readonly rebuilt: boolean
   /** An earlier process rebuilt it, and meta has not registered the disk since. */
   readonly unreported: boolean
+  /** A deleted record may have come back under an earlier release. */
+  readonly isInherited: boolean
   readonly guard: IndexGuard
 }
 
@@ -273,7 +275,8 @@ export async function loadIndex(
     })
     if (typeof books !== 'string') {
       const indexed = laterOf(books.indexed, synced ?? books.indexed)
-      return { index, ...books, indexed, rebuilt: false, unreported: mark?.state === 'done', guard }
+      const isInherited = opened.kv.isInherited === true
+      return { index, ...books, indexed, rebuilt: false, unreported: mark?.state === 'done', isInherited, guard }
     }
     reason = books
   }
@@ -295,6 +298,7 @@ export async function loadIndex(
     indexed: { extent: 0, offset: 0 },
     rebuilt: true,
     unreported: false,
+    isInherited: false,
     guard,
   }
 }

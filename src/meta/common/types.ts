@@ -50,6 +50,8 @@ export interface StateMachine {
   flush?(): Promise<void>
   /** The size of the state on disk, which tells what a snapshot costs. */
   storedBytes?(): number
+  /** Frees the files that only old images of the state keep. Their readers fail. */
+  endOldImages?(): void
   /** The check values of the master keys that a new member needs. */
   masterKeyChecks?(): readonly string[]
   /** Digest of the state at `appliedIndex`, equal on all replicas. */

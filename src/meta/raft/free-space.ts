@@ -30,11 +30,14 @@ export class SpaceWatch {
   readonly #files: Files
   readonly #log: Log
   readonly #reserveBytes: number
+  readonly #reclaim: () => void
   #asking = false
   #low = false
   #full = false
 
-  constructor(files: Files, log: Log, reserveBytes: number) {
+  /** `reclaim` is called at each check that finds half of the reserve used. */
+  constructor(files: Files, log: Log, reserveBytes: number, reclaim: () => void) {
+    this.#reclaim = reclaim
     this.#files = files
     this.#log = log
     this.#reserveBytes = reserveBytes
@@ -62,6 +65,8 @@ export class SpaceWatch {
       this.spareBytes = free - 2 * this.#reserveBytes
       this.#low = low
       this.#full = low && free < fullBytes
+      // Deletes go on below the reserve, and an open image keeps every file that their compactions replace.
+      if (free < this.#reserveBytes / 2) this.#reclaim()
     } catch (error) {
       this.#log.warn('free space is not known', { reason: asStoreError(error, 'read the free space').message })
     } finally {

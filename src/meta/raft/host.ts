@@ -111,7 +111,7 @@ class RaftHost implements RaftReplicator {
     this.#leaderWatch = new LeaderWatch(env, config.id, config.raft.tickMs, () =>
       outageSince(this.#running, this.#diedMs),
     )
-    this.#space = new SpaceWatch(stores.files, env.log, config.reserveBytes)
+    this.#space = new SpaceWatch(stores.files, env.log, config.reserveBytes, () => machine?.endOldImages?.())
     this.#housekeeping = new Housekeeping(this.#space, () => this.status())
     this.#pace = new TimeoutPace(env.clock, config.raft)
     this.#probe = new LogProbe(env, stores.files)

@@ -9,6 +9,8 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { MetaQueries, MetaSnapshot } from './queries.ts'
 
 const imagesMax = 1024
+/** Each generation of images keeps its own write buffers in memory. */
+const generationsMax = 4
 const idleMs = 60_000
 const lifeMs = 600_000
 
@@ -83,6 +85,16 @@ export class ListImages {
     if (kept !== one) this.#release(kept)
     const [oldest] = this.#kept.values()
     if (oldest !== undefined && this.#kept.size > imagesMax) this.#forget(oldest)
+    if (known === undefined) this.#limitGenerations()
+  }
+
+  /** Keeps the generations that were read last. */
+  #limitGenerations(): void {
+    const generations = new Set<number | undefined>()
+    for (const one of [...this.#kept.values()].reverse()) {
+      if (generations.size < generationsMax) generations.add(one.image.generation)
+      else if (!generations.has(one.image.generation)) this.#forget(one)
+    }
   }
 
   /** Once an image has no readers, starts its idle timer, or closes it if it is not cached. */

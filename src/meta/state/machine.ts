@@ -237,6 +237,10 @@ class Machine implements MetaMachine {
     return this.#opened.kv.tableBytes?.() ?? 0
   }
 
+  endOldImages(): void {
+    this.#open?.kv.endOldSnapshots?.()
+  }
+
   masterKeyChecks(): readonly string[] {
     return openingKeys(this.points.access())
   }
@@ -376,7 +380,7 @@ class Machine implements MetaMachine {
 
   async snapshotQueries(): Promise<MetaSnapshot> {
     const view = await this.#pending.snapshot()
-    return { ...createQueries(() => view), close: () => view.close() }
+    return { ...createQueries(() => view), generation: view.generation ?? 0, close: () => view.close() }
   }
 
   async close(): Promise<void> {

@@ -68,7 +68,7 @@ import {
 } from '../../core/meta/schema/records.ts'
 import { HotRecords, keyName } from '../../core/meta/view.ts'
 import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model/ids.ts'
-import type { KvEntry, KvRange } from '../../ports/kv.ts'
+import type { KvEntry, KvRange, KvSnapshot } from '../../ports/kv.ts'
 import { bucketsWithFeed, createFeedPoints, type FeedPoints } from '../feed/queries.ts'
 import { createJobQueries, type JobQueries } from '../jobs/queries.ts'
 import { compositePage } from '../uploads/composite.ts'
@@ -276,7 +276,7 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries, U
 }
 
 /** Queries on one consistent image of the state; must be closed. */
-export interface MetaSnapshot extends MetaQueries {
+export interface MetaSnapshot extends MetaQueries, Pick<KvSnapshot, 'generation'> {
   close(): Promise<void>
 }
 

@@ -12,16 +12,22 @@ describe('images for paged lists', () => {
   let images: ListImages
   let index: number
   let open: number[]
+  let generation: number
 
   beforeEach(() => {
     clock = new ManualClock()
     index = 0
+    generation = 0
     open = []
     images = new ListImages(() => {
       const at = ++index
       open.push(at)
       const close = (): Promise<void> => Promise.resolve(void open.splice(open.indexOf(at), 1))
-      return Promise.resolve({ applied: () => Promise.resolve({ index: at }), close } as unknown as MetaSnapshot)
+      return Promise.resolve({
+        applied: () => Promise.resolve({ index: at }),
+        generation,
+        close,
+      } as unknown as MetaSnapshot)
     }, clock)
   })
 
@@ -31,6 +37,14 @@ describe('images for paged lists', () => {
     image.done(false)
     expect(open).to.deep.equal([])
     expect(images.kept(1)).to.equal(undefined)
+  })
+
+  it('are kept for the four generations that were read last', async () => {
+    for (generation of [0, 1, 1, 2, 3, 4]) {
+      images.kept(1)?.done(true)
+      ;(await images.newest()).done(true)
+    }
+    expect(open).to.deep.equal([1, 4, 5, 6])
   })
 
   it('are kept for a minute after the last page, and at most ten after the first', async () => {
@@ -54,6 +68,7 @@ describe('images for paged lists', () => {
   it('are shared by all lists that began at their index, and kept for the full lifetime of the last one', async () => {
     const begin = async (): Promise<void> => {
       index = 0
+      generation = 0
       ;(await images.newest()).done(true)
     }
     for (let minutes = 0; minutes < 9.9; minutes += 0.9) {

@@ -21,6 +21,7 @@ import { erasureSeal } from './erasure/seal.ts'
 import { batches } from './identity/apply.ts'
 import { enrollment } from './identity/enrollment.ts'
 import { keyRing } from './identity/key-ring.ts'
+import { leveldb } from './leveldb.ts'
 import { lifecycle } from './lifecycle.ts'
 import { login } from './login.ts'
 import { migration } from './migration.ts'
@@ -421,6 +422,7 @@ export const mutants: readonly Mutant[] = [
   ...repair,
   ...incidents,
   ...batches,
+  ...leveldb,
   ...lifecycle,
   ...wire,
   ...clients,

@@ -328,6 +328,12 @@ function createMetaAdmin(env: Env, meta: MetaCaller): MetaAdmin {
         if (to !== undefined) checkNode(to)
         const from = (await members(signal)).find(({ role }) => role === 'leader')?.id ?? ''
         const reply = await meta.call('transferLeadership', { to: to ?? '', from }, { signal, attemptMs: transferMs })
+        // A successor that is too slow loses the election, and the old leader can win it.
+        if (to === undefined ? reply.leader === from : reply.leader !== to) {
+          throw new StoreError('TIMEOUT', `transfer leadership: ${reply.leader} won the election instead: try again`, {
+            outcome: 'definite',
+          })
+        }
         return { leader: reply.leader, tookMs: reply.tookMs }
       }),
   }

@@ -272,7 +272,7 @@ export interface MetaAdmin {
   add(id: string, address: string, options?: CallLimits): Promise<MetaAdded>
   /** Removes a node. CONDITION_FAILED if the remaining nodes could not tolerate a failure, unless `force` is set. */
   remove(id: string, options?: CallLimits & { readonly force?: boolean | undefined }): Promise<StatusMeta[]>
-  /** Transfers leadership to `to`, by default to the most up-to-date node. */
+  /** Transfers leadership to `to`, by default to the most up-to-date node. TIMEOUT if that node did not take over. */
   transfer(
     to?: string,
     options?: CallLimits,

@@ -38,6 +38,15 @@ describe('admin', () => {
     expect(await codeOf(meta.remove('m9', { force: true }))).to.equal('NOT_FOUND')
   })
 
+  it('fails a transfer if the old leader or a third node wins the election', async () => {
+    const { meta } = store.admin
+    fake.electionWinner = 'm1'
+    expect([await codeOf(meta.transfer()), await codeOf(meta.transfer('m2'))]).to.eql(['TIMEOUT', 'TIMEOUT'])
+    expect((await meta.transfer('m1')).leader).to.equal('m1')
+    fake.electionWinner = 'm3'
+    expect(await codeOf(meta.transfer('m2'))).to.equal('TIMEOUT')
+  })
+
   it('reports that a node is still catching up, and keeps waiting when called again', async () => {
     fake.catchUps = 1
     const first = await store.admin.meta.add('m4', '10.0.0.4:7400')

@@ -40,13 +40,15 @@ export class FakeAdmin {
   impact: holdfast.v1.NodeImpact.$Properties = { chunks: 5 }
   /** How often a node that is added answers that it is still catching up. */
   catchUps = 0
+  /** Leads after a transfer, instead of the chosen node. */
+  electionWinner: string | undefined
 
   /** Returns undefined for a call that is not an admin call. */
   answer(request: Request): Reply | undefined {
     if (request.addMetaMember) return { addMetaMember: this.#add(request.addMetaMember) }
     if (request.removeMetaMember) return { removeMetaMember: this.#remove(request.removeMetaMember) }
     if (request.transferLeadership) {
-      const to = request.transferLeadership.to || 'm2'
+      const to = this.electionWinner ?? (request.transferLeadership.to || 'm2')
       if (!this.members.some(({ id }) => id === to)) throw new StoreError('NOT_FOUND', `no meta node ${to}`)
       this.members = this.members.map((one) => ({ ...one, role: one.id === to ? 'leader' : 'follower' }))
       return { transferLeadership: { leader: to, tookMs: 12 } }

@@ -6,8 +6,7 @@ import { specOf } from '../../src/replication/migration/job.ts'
 import { LoginKit } from '../support/console.ts'
 import { useGateway } from '../support/s3/gateway.ts'
 
-describe('console: migrations', function () {
-  this.timeout(60_000)
+describe('console: migrations', () => {
   const kit = useGateway({ storage: 1 })
 
   it('keeps a bucket in the migration of all buckets when it gets a new key, so that "finish --all" finds the rest', async () => {

@@ -12,8 +12,7 @@ import { failureOf } from '../support/outcomes.ts'
 import { until } from '../support/processes.ts'
 import { useGateway } from '../support/s3/gateway.ts'
 
-describe('console: objects and bucket settings', function () {
-  this.timeout(60_000)
+describe('console: objects and bucket settings', () => {
   const kit = useGateway({ metaFlags: { 'lifecycle-day': '1s' } })
   let web: LoginKit
   let bucket: string

@@ -125,8 +125,7 @@ describe('console: single sign-on', () => {
     }
   })
 
-  it('logs in by key while the provider stalls', async function () {
-    this.timeout(30_000)
+  it('logs in by key while the provider stalls', async () => {
     open()
     let requests = 0
     provider.fault = () => requests++

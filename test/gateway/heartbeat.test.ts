@@ -14,8 +14,7 @@ import { useGateway } from '../support/s3/gateway.ts'
 const identity = { id: 'g1', address: 'http://127.0.0.1:7480', version: '1.0.0', startedMs: 1 }
 const { signal } = new AbortController()
 
-describe('the heartbeat of a gateway', function () {
-  this.timeout(30_000)
+describe('the heartbeat of a gateway', () => {
   const kit = useGateway({ storage: 1 })
   const listed = async (): Promise<string[]> => (await kit.store.admin.gateways.list()).map(({ id }) => id)
 

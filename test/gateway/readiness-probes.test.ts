@@ -32,7 +32,7 @@ describe('the probes of a gateway', () => {
   it('counts a storage node that does not know the ping as reached', async () => {
     const probe = new StorageProbe(env, 's1')
     probe.ask([await listen()])
-    await until('the node counts', () => probe.hasAnswered, 10_000)
+    await until('the node counts', () => probe.hasAnswered)
   })
 
   it('moves on from an address at which another storage node answers', async () => {
@@ -51,7 +51,7 @@ describe('the probes of a gateway', () => {
       probe.ask(addresses)
       return hasAnswered
     }
-    await until('the node counts', round, 10_000)
+    await until('the node counts', round)
     expect([...asked]).to.include('s1')
   })
 

@@ -24,5 +24,5 @@ describe('the install guide', () => {
     } finally {
       await rm(directory, { recursive: true })
     }
-  }).timeout(60_000)
+  })
 })

@@ -57,8 +57,7 @@ function isForeign({ place, words: [flag = ''], kind }: Mention): boolean {
   return kind === 'flag' && lists.some(([, flags]) => flags.split(' ').includes(flag))
 }
 
-describe('commands in messages, pages and deployment files', function () {
-  this.timeout(60_000)
+describe('commands in messages, pages and deployment files', () => {
   let parser: Parser
 
   before(async () => {

@@ -7,8 +7,7 @@ import { expect } from 'chai'
 import { runCommand } from '../support/processes.ts'
 
 describe('docs/reference/sdk.md', () => {
-  it('has examples that type-check', async function () {
-    this.timeout(60_000)
+  it('has examples that type-check', async () => {
     const guide = await readFile('docs/reference/sdk.md', 'utf8')
     const examples = [...guide.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, example]) => example)
     expect(examples).to.not.be.empty

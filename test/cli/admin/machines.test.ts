@@ -5,8 +5,7 @@ import type { Machine } from '../../../src/sdk/machines/types.ts'
 import { Servers } from '../../meta/control/members/kit.ts'
 import { runHoldfast, type Said } from '../../support/command-line.ts'
 
-describe('holdfast machine', function () {
-  this.timeout(120_000)
+describe('holdfast machine', () => {
   let servers: Servers
 
   beforeEach(async () => {

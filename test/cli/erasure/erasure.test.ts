@@ -18,8 +18,7 @@ import { failureOf } from '../../support/outcomes.ts'
 import { until } from '../../support/processes.ts'
 import { type SmallCluster, startSmallCluster } from '../../support/s3/cluster.ts'
 
-describe('holdfast erasure', function () {
-  this.timeout(60_000)
+describe('holdfast erasure', () => {
   let cluster: SmallCluster
   const connect = (): Promise<Store> => openStore({ meta: [cluster.meta] }, { sessions: false })
   const run = (line: string): Promise<Said> => runHoldfast(line.split(' '), { connect })

@@ -59,12 +59,10 @@ describe('holdfast volume', () => {
     return Buffer.concat(pieces)
   }
 
-  before(async function () {
-    this.timeout(60_000)
+  before(async () => {
     cluster = await startSmallCluster({ storage: 3 })
   })
-  after(function () {
-    this.timeout(30_000)
+  after(() => {
     return cluster.stop()
   })
   beforeEach(() => {
@@ -180,8 +178,7 @@ describe('holdfast volume', () => {
     expect(await names()).to.deep.equal(['exact', 'short'])
   })
 
-  it('detaches the volume when the reader of stdout leaves', async function () {
-    this.timeout(30_000)
+  it('detaches the volume when the reader of stdout leaves', async () => {
     await ok('volume create vm1 --size 1GiB')
     const { child, ended } = spawnCli(['volume', 'export', 'vm1', '-', '--meta', cluster.meta])
     child.stdout?.once('data', () => child.stdout?.destroy())

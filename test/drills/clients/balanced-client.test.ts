@@ -6,8 +6,7 @@ import { BalancedClient } from '../../../src/drills/clients/balanced-client.ts'
 import { until } from '../../support/processes.ts'
 import { type TestGateway, useGateway } from '../../support/s3/gateway.ts'
 
-describe('the balanced S3 client of drills', function () {
-  this.timeout(60_000)
+describe('the balanced S3 client of drills', () => {
   const kit = useGateway()
   const body = Buffer.from('hello')
   let client: BalancedClient

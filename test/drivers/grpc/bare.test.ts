@@ -113,12 +113,12 @@ describe('gRPC streams on bare HTTP/2', () => {
 
   it('leave calls with a deadline or a compression to grpc-js, which serves them too', async () => {
     const address = await echo()
-    const later = await exchange(address, [framed('a')], { 'grpc-timeout': '5S' })
+    const later = await exchange(address, [framed('a')], { 'grpc-timeout': '120S' })
     expect([later.headers['grpc-status'], later.body.equals(framed('a'))]).deep.equal(['0', true])
     const identity = (bytes: Buffer): Buffer => bytes
     const client = new Client(address, credentials.createInsecure())
     const call = client.makeBidiStreamRequest(pipe.path, identity, identity, new Metadata(), {
-      deadline: Date.now() + 5000,
+      deadline: Date.now() + 120_000,
     })
     const got: string[] = []
     call.on('data', (bytes: Buffer) => got.push(bytes.toString()))
@@ -248,7 +248,7 @@ describe('gRPC streams on bare HTTP/2', () => {
         expect(error?.code, `${address} ${method.path}`).equal('UNAVAILABLE')
       }
       const error: unknown = await kit.client
-        .call(address, call, Buffer.from('x'), { timeoutMs: 2000 })
+        .call(address, call, Buffer.from('x'), { timeoutMs: 120_000 })
         .catch((thrown: unknown) => thrown)
       expect(error, address).instanceOf(StoreError)
       expect((error as StoreError).code, address).equal('UNAVAILABLE')

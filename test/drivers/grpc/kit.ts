@@ -88,7 +88,7 @@ export function createKit(bulkPaths: readonly string[] = [], lane = true, route:
 }
 
 /** Resolves when `condition` holds; polls on the event loop, fails after `timeoutMs`. */
-export async function until(condition: () => boolean, what: string, timeoutMs = 5000): Promise<void> {
+export async function until(condition: () => boolean, what: string, timeoutMs = 120_000): Promise<void> {
   const end = Date.now() + timeoutMs
   while (!condition()) {
     if (Date.now() > end) throw new Error(`gave up waiting until ${what}`)

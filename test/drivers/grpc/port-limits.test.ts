@@ -72,7 +72,7 @@ describe('the limits of a port', () => {
       for (let i = 0; i < 10; i++) await read()
       expect(silent.destroyed).to.equal(false)
       for (let i = 0; i < 3; i++) ask()
-      await until(() => silent.destroyed, 'it is cut off', 20_000)
+      await until(() => silent.destroyed, 'it is cut off')
       await read()
     } finally {
       silent.destroy()

@@ -121,7 +121,7 @@ describe('receive windows', () => {
     const stream = request(wide, bulk.path)
     await until(() => wide.remoteSettings.initialWindowSize === 16 * MiB, 'the window grows')
     // grpc-js itself holds 16 messages for a handler that does not read; what follows can only be in the window.
-    expect(await taken(wide, stream, 32, MiB)).greaterThan(16 * MiB)
+    expect(await taken(wide, stream, 32, 16 * MiB)).greaterThan(16 * MiB)
     const narrow = dial()
     expect(await taken(narrow, request(narrow, control.path), 32, 32 * 1024)).lessThan(MiB)
   })

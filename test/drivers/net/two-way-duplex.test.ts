@@ -62,7 +62,7 @@ describe('chunks over gRPC', () => {
     stream.send(message(kinds.get))
     for (let i = 0; i < 32; i++) stream.send(message(kinds.put, MiB))
     stream.end()
-    await until(() => closed !== 'open', 'all has arrived', 20_000)
+    await until(() => closed !== 'open', 'all has arrived')
     expect(closed).equal(undefined)
     expect(got).equal(32 * MiB)
     expect(received.map(({ length }) => length)).members([1, 32])

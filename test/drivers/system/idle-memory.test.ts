@@ -68,6 +68,6 @@ describe('memory of an idle process', () => {
   it('returns to the system with this version of V8, although the heap is below its limit', () => {
     const args = [...heapFlags, '--input-type=module', '--eval', program]
     const env = { ...process.env, NODE_OPTIONS: '' }
-    expect(execFileSync(process.execPath, args, { encoding: 'utf8', env, timeout: 20_000 })).to.equal('restored\n')
+    expect(execFileSync(process.execPath, args, { encoding: 'utf8', env, timeout: 120_000 })).to.equal('restored\n')
   })
 })

@@ -6,8 +6,7 @@ import { stampOf } from '../../../src/drivers/tls/file-stamps.ts'
 import { until } from '../../support/processes.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-describe('the stamp of certificate files', function () {
-  this.timeout(60_000)
+describe('the stamp of certificate files', () => {
   const path = temporaryDirectory()
 
   it('stays the same only while no file is new, missing or replaced', async () => {

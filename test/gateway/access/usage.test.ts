@@ -26,8 +26,7 @@ function outcomeOf(request: Promise<unknown>): Promise<string> {
   )
 }
 
-describe('usage through gateways', function () {
-  this.timeout(30_000)
+describe('usage through gateways', () => {
   const kit = useGateway()
   const open = () => connect({ meta: [kit.cluster.meta] })
   const holdfast = (line: string): Promise<Said> => runHoldfast(line.split(' '), { connect: open })

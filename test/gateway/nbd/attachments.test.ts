@@ -12,8 +12,7 @@ function stored(volumes: FakeVolumes, length: number, name = 'disk'): string | u
   return volumes.disks.get(name)?.bytes.toString('latin1', 0, length)
 }
 
-describe('the attachments of an NBD server', function () {
-  this.timeout(30_000)
+describe('the attachments of an NBD server', () => {
   const serve = useServers()
 
   it('share one volume, so that a flush covers the writes of every connection', async () => {
@@ -111,8 +110,7 @@ describe('the attachments of an NBD server', function () {
   })
 })
 
-describe('an NBD server that loses a volume (volume rule 10)', function () {
-  this.timeout(30_000)
+describe('an NBD server that loses a volume (volume rule 10)', () => {
   const serve = useServers()
 
   it('takes each volume over only once', async () => {
@@ -185,8 +183,7 @@ describe('an NBD server that loses a volume (volume rule 10)', function () {
   })
 })
 
-describe('an NBD server that stops', function () {
-  this.timeout(30_000)
+describe('an NBD server that stops', () => {
   const serve = useServers()
 
   it('finishes running requests, leaves new ones unanswered, and flushes', async () => {

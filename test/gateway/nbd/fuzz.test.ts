@@ -91,9 +91,7 @@ async function play(bytes: Buffer, sizes: readonly number[]): Promise<Buffer> {
   return disk.bytes
 }
 
-describe('the NBD server under random input', function () {
-  this.timeout(60_000)
-
+describe('the NBD server under random input', () => {
   it('parses the same bytes however they are cut into packets', () => {
     const steps = fc.array(fc.tuple(fc.uint8Array({ maxLength: 300, size: 'max' }), fc.boolean()))
     fc.assert(

@@ -5,8 +5,7 @@ import { expired, type TestAuthority, testAuthority } from '../../support/certif
 import { turnsUntil } from '../../support/turns.ts'
 import { contextQuery, exportQuery, int, opt, option, rep, type Served, useServers } from './client.ts'
 
-describe('the NBD handshake', function () {
-  this.timeout(30_000)
+describe('the NBD handshake', () => {
   const serve = useServers()
 
   it('lists the ready volumes and describes one without attaching it', async () => {
@@ -122,8 +121,7 @@ describe('the NBD handshake', function () {
   })
 })
 
-describe('NBD over TLS', function () {
-  this.timeout(30_000)
+describe('NBD over TLS', () => {
   const serve = useServers()
   let authority: TestAuthority
   let served: Served

@@ -11,8 +11,7 @@ function reads(count: number, length: number): Buffer {
   return Buffer.concat(Array.from({ length: count }, () => request(cmd.read, 0, length)))
 }
 
-describe('NBD requests', function () {
-  this.timeout(30_000)
+describe('NBD requests', () => {
   const serve = useServers()
 
   for (const isStructured of [false, true]) {
@@ -135,8 +134,7 @@ describe('NBD requests', function () {
   })
 })
 
-describe('bad NBD requests (volume rule 13)', function () {
-  this.timeout(30_000)
+describe('bad NBD requests (volume rule 13)', () => {
   const serve = useServers()
 
   it('get an error, never reach the volume, and leave the connection usable', async () => {
@@ -181,8 +179,7 @@ describe('bad NBD requests (volume rule 13)', function () {
   })
 })
 
-describe('the bounds on NBD requests', function () {
-  this.timeout(30_000)
+describe('the bounds on NBD requests', () => {
   const serve = useServers()
 
   for (const [what, limits] of [

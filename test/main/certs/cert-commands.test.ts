@@ -77,7 +77,7 @@ describe('holdfast cert', () => {
       const { hosts } = await jsonOf(cert(`issue meta m1 --json --dir ${place}`))
       expect(hosts, place).deep.equal(['10.0.0.1', 'm1'])
     }
-  }).timeout(30_000)
+  })
 
   it('issues a certificate without hosts only for a client', async () => {
     await cert('init --dir @ca')
@@ -95,7 +95,7 @@ describe('holdfast cert', () => {
     expect(await cert('issue meta admin --dir @ca --no-host')).include({ code: 0, err: '' })
     // Scripts that are older than --no-host keep working.
     expect((await cert('issue meta backup --dir @ca')).err).include('serves only a client')
-  }).timeout(30_000)
+  })
 
   it('prints options that the command of each role accepts', async () => {
     await cert('init --dir @ca')
@@ -110,7 +110,7 @@ describe('holdfast cert', () => {
       expect(options).include('--')
       expect(parser.problemOf({ words: wordsOf(`${command} ${options}`), kind: 'line' })).equal(undefined)
     }
-  }).timeout(30_000)
+  })
 
   it('refuses bad arguments in one line, and writes nothing', async () => {
     await cert('init --dir @ca')

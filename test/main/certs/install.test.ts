@@ -65,12 +65,12 @@ describe('holdfast cert install', () => {
     const { own, s3, warnings } = await serve()
     for (const pair of [await issue(), await issue({ hosts: ['*.example.com'] })]) {
       expect(await install(pair)).to.include({ code: 0, err: '' })
-      await until('it is served', async () => (await shownAt(s3)) === serialOf(pair), 5000)
+      await until('it is served', async () => (await shownAt(s3)) === serialOf(pair))
     }
     expect(statSync(file()).mode & 0o777).to.equal(0o600)
     for (const servername of ['', 'localhost', '.example.com']) expect(await shownAt(s3, { servername })).to.equal(own)
     expect((await cert(['uninstall'])).code).to.equal(0)
-    await until('it is gone', async () => (await shownAt(s3)) === own, 5000)
+    await until('it is gone', async () => (await shownAt(s3)) === own)
     expect(warnings).to.deep.equal([])
   })
 
@@ -112,7 +112,7 @@ describe('holdfast cert install', () => {
     const running = await serve()
     writeFileSync(file(), old.cert.slice(0, 200))
     const started = await serve()
-    await until('both warn', () => running.warnings.length > 0 && started.warnings.length > 0, 5000)
+    await until('both warn', () => running.warnings.length > 0 && started.warnings.length > 0)
     expect([await shownAt(running.s3), await shownAt(started.s3)]).to.deep.equal([serialOf(old), started.own])
   })
 

@@ -21,8 +21,7 @@ import { enrollmentEnv } from '../../../src/main/enrollment/compose.ts'
 
 const certificateOf = (path: string): X509Certificate => new X509Certificate(readFileSync(path))
 
-describe('an enrolled machine', function () {
-  this.timeout(120_000)
+describe('an enrolled machine', () => {
   let directory: string
   let site: Site
 

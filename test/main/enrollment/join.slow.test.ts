@@ -33,8 +33,7 @@ import { enrollmentEnv } from '../../../src/main/enrollment/compose.ts'
 const certificateOf = (path: string): X509Certificate => new X509Certificate(readFileSync(path))
 const { log } = recordingLog()
 
-describe('joining a cluster', function () {
-  this.timeout(120_000)
+describe('joining a cluster', () => {
   let directory: string
   let site: Site
 

@@ -5,6 +5,7 @@ import { expect } from 'chai'
 import { waitForClock } from '../../../src/server/enrollment/clock-skew.ts'
 import { readToken } from '../../../src/main/enrollment/token-file.ts'
 import { formatToken } from '../../../src/model/enrollment/token.ts'
+import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { failureOf } from '../../support/outcomes.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { createNodeClock } from '../../../src/drivers/system/clock.ts'
@@ -49,8 +50,7 @@ describe('a machine whose clock is behind', () => {
     const startMs = Date.now() + 50
     await waitForClock(createNodeClock(), startMs, signal)
     expect(Date.now()).to.be.at.least(startMs)
-    expect((await failureOf(waitForClock(createNodeClock(), Date.now() + 300_400, signal))).message).to.include(
-      '300 s behind',
-    )
+    const clock = new ManualClock()
+    expect((await failureOf(waitForClock(clock, clock.wallMs() + 300_400, signal))).message).to.include('300 s behind')
   })
 })

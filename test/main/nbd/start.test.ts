@@ -11,8 +11,7 @@ function listenAt(path: string): Promise<NbdListener> {
   return listenNbd({ path }, 'nbd', (socket) => socket.destroy())
 }
 
-describe('the start of holdfast nbd', function () {
-  this.timeout(60_000)
+describe('the start of holdfast nbd', () => {
   const inDirectory = temporaryDirectory()
 
   for (const [flags, reason] of [

@@ -11,8 +11,7 @@ import { freePort, type Running, runCli, spawnCli, until } from '../../support/p
 import { sendRaw } from '../../support/s3/requests.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-describe('a service', function () {
-  this.timeout(120_000)
+describe('a service', () => {
   const inDirectory = temporaryDirectory()
   const write = (name: string, text: string): string => {
     writeFileSync(inDirectory(name), text, { mode: 0o600 })

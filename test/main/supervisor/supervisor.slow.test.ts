@@ -7,8 +7,7 @@ import { Supervisor } from '../../../src/main/supervisor/supervisor.ts'
 import { until } from '../../support/processes.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-describe('the supervisor', function () {
-  this.timeout(60_000)
+describe('the supervisor', () => {
   const path = temporaryDirectory()
   let lines: string[]
   let supervisor: Supervisor
@@ -52,7 +51,7 @@ describe('the supervisor', function () {
       truncateSync(logPath, 17 << 20)
       await until('the log is rotated', () => statSync(logPath).size < 1 << 20)
       expect(statSync(`${logPath}.1`).size).to.be.at.least(17 << 20)
-    }).timeout(20_000)
+    })
   }
 
   it('keeps one older part of a log that has grown too large', () => {

@@ -121,5 +121,5 @@ describe('meta service: pairing and imports', () => {
     for (const sequence of order) await marker('cat', at(sequence))
     expect((await kit.put('cat', 10, { imported: at(8) })).importResult?.outcome).to.equal('applied')
     expect(await listed(0)).to.deep.equal([...order, 8].sort((a, b) => b - a).map((sequence) => `cat ${sequence}`))
-  }).timeout(30_000)
+  })
 })

@@ -60,8 +60,7 @@ describe("an issuer's keys", () => {
     }
   })
 
-  it('are given up after five seconds, also in the middle of an answer (identity rule 9)', async function () {
-    this.timeout(10_000)
+  it('are given up after five seconds, also in the middle of an answer (identity rule 9)', async () => {
     const faults: RequestListener[] = [() => undefined, (_request, response) => response.write('{')]
     for (const [at, fault] of faults.entries()) {
       issuer.fault = fault

@@ -80,6 +80,6 @@ describe('a simulated rule to an S3 store', () => {
         expect(await copy.differences()).to.deep.equal([])
         expect(named).to.deep.equal([])
       }),
-    ).timeout(30_000)
+    )
   }
 })

@@ -219,8 +219,7 @@ function filterTests(): void {
   })
 }
 
-describe('S3 event notifications', function () {
-  this.timeout(60_000)
+describe('S3 event notifications', () => {
   kit = useGateway()
   before(async () => {
     const Statement = { Effect: 'Allow', Action: 'holdfast:SubscribeWebhook', Resource: '*' }

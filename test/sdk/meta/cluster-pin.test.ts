@@ -49,19 +49,19 @@ describe('a list of meta nodes', () => {
   }
 
   it('works at once when a seed is dead, and asks each seed once', async () => {
-    const startMs = performance.now()
+    const startMs = cluster.env.clock.monotonicMs()
     const partly = open('dead:7400', 'meta:7400')
     await partly.put('photos', 'cat', 'miau')
     await partly.put('photos', 'dog', 'wuff')
-    expect(performance.now() - startMs).to.be.below(1000)
+    expect(cluster.env.clock.monotonicMs() - startMs).to.be.below(1000)
     expect(cluster.meta.calls.filter((call) => call === '')).to.have.length(1)
   })
 
   it('does not wait long for a silent seed', async () => {
     other.before = () => 'hang'
-    const startMs = performance.now()
+    const startMs = cluster.env.clock.monotonicMs()
     await open('meta:7400', 'other:7400').put('photos', 'cat', 'miau')
-    expect(performance.now() - startMs).to.be.below(1500)
+    expect(cluster.env.clock.monotonicMs() - startMs).to.be.below(1500)
   })
 
   it('refuses a call in progress when a seed that was silent turns out to be of another cluster', async () => {

@@ -12,8 +12,7 @@ import { simulated } from './kit.ts'
 
 const customerKey = content(101, 32)
 
-describe('encrypted objects with several manifest pages', function () {
-  this.timeout(60_000)
+describe('encrypted objects with several manifest pages', () => {
   const on = simulated('permissive')
 
   it(

@@ -12,8 +12,7 @@ import { freePort } from '../../support/processes.ts'
 import { type SmallCluster, startSmallCluster } from '../../support/s3/cluster.ts'
 import { collect } from '../objects/kit.ts'
 
-describe('multipart uploads in a backup', function () {
-  this.timeout(60_000)
+describe('multipart uploads in a backup', () => {
   let cluster: SmallCluster | undefined
   let restored: LocalNode | undefined
 

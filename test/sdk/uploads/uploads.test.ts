@@ -62,7 +62,7 @@ describe('multipart uploads', () => {
       ])
       expect(hasMore).to.equal(true)
     }),
-  ).timeout(60_000)
+  )
 
   it(
     'makes an empty object from an empty part',

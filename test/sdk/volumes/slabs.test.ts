@@ -22,9 +22,7 @@ function overwritePool(): void {
   for (let count = 0; count < 20; count++) pieceMemory.take(slab).fill(99)
 }
 
-describe('the slabs of a memory table', function () {
-  this.timeout(30_000)
-
+describe('the slabs of a memory table', () => {
   it('hold writes that span them', () =>
     simulate(async (rig) => {
       const { volume } = await start(rig, defaultTuning)

@@ -32,9 +32,7 @@ async function restore(site: AlertSite, server: SimServer, lost: readonly string
   await site.startAll()
 }
 
-describe('alerts of a cluster', function () {
-  this.timeout(120_000)
-
+describe('alerts of a cluster', () => {
   it('are none in an idle hour, while the heartbeat goes on', () =>
     run(1, async (site) => void expect(await site.expectSilence(60 * minute)).to.be.within(118, 122)))
 

@@ -7,9 +7,7 @@ import type { SimProcess } from '../../../src/sim/world/clock.ts'
 import { enrollmentMethods } from '../../../src/wire/methods.ts'
 import { turns } from '../../../tools/turns.ts'
 
-describe('servers at rest', function () {
-  this.timeout(120_000)
-
+describe('servers at rest', () => {
   it('check in on one stream each, and look for a restore only while a server is absent', async () => {
     const paths: string[] = []
     const streamsIn = async (ms: number): Promise<number> => {

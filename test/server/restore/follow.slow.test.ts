@@ -62,9 +62,7 @@ async function follow(isKnown: boolean, hearsBy: 'refusal' | 'question'): Promis
   return site.servers[2]!.lines.join('\n')
 }
 
-describe('a machine whose restored leader goes away', function () {
-  this.timeout(120_000)
-
+describe('a machine whose restored leader goes away', () => {
   it('follows later, after it was refused as unknown', async () => {
     expect(await follow(false, 'refusal')).to.match(/no longer answers.*follows it/s)
   })

@@ -114,13 +114,7 @@ export class GatewayKit {
 /** Call it inside `describe`. The kit runs while the tests of that block do. */
 export function useGateway(options: GatewayOptions & SmallClusterOptions = {}): GatewayKit {
   const kit = new GatewayKit()
-  before(function () {
-    this.timeout(60_000)
-    return kit.start(options)
-  })
-  after(function () {
-    this.timeout(30_000)
-    return kit.stop()
-  })
+  before(() => kit.start(options))
+  after(() => kit.stop())
   return kit
 }

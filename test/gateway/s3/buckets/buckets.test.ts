@@ -189,8 +189,7 @@ describe('S3 buckets', () => {
     expect(await outcome('GET', `/${Bucket}?lifecycle`)).to.equal('404 NoSuchLifecycleConfiguration')
   })
 
-  it('apply their encryption and lifecycle rules to objects of the SDK', async function () {
-    this.timeout(20_000)
+  it('apply their encryption and lifecycle rules to objects of the SDK', async () => {
     const bucket = await kit.bucket()
     expect(await outcome('PUT', `/${bucket}?encryption`, sse('<SSEAlgorithm>AES256</SSEAlgorithm>'))).to.equal('200')
     expect(await outcome('PUT', `/${bucket}?lifecycle`, rule(`<Prefix>tmp/</Prefix>${days}`))).to.equal('200')

@@ -82,11 +82,11 @@ describe('the S3 service model', () => {
   })
 
   it('has members and values that are accepted although they have no effect', () =>
-    expectAnswers(accepted, /^accepted$/)).timeout(30_000)
+    expectAnswers(accepted, /^accepted$/))
 
   it('has members and values that are refused with their cause', async () => {
     for (const [answer, items] of refusals) await expectAnswers(items, answer)
-  }).timeout(30_000)
+  })
 
   it('has nothing that does not work and is missing from the manual', () => {
     const manual = readFileSync('docs/operating/s3-compatibility.md', 'utf8')

@@ -36,8 +36,7 @@ function crc32Of(bytes: Uint8Array): Buffer {
   return Buffer.from(crc32(bytes).toString(16).padStart(8, '0'), 'hex')
 }
 
-describe('S3 multipart uploads', function () {
-  this.timeout(30_000)
+describe('S3 multipart uploads', () => {
   const kit = useGateway({ storage: 3 })
 
   async function create(input: Partial<CreateMultipartUploadCommandInput> = {}): Promise<Name> {

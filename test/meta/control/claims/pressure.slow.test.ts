@@ -19,9 +19,7 @@ async function statusOf({ cluster, store }: SmallDisks): Promise<ClusterStatus> 
   return cluster.run(store.admin.status())
 }
 
-describe('claims under pressure', function () {
-  this.timeout(60_000)
-
+describe('claims under pressure', () => {
   it('gives up the backup before a download, and tells a new leader', async () => {
     const site = await new SmallDisks({}, 3).start()
     const { cluster, store } = site
@@ -60,9 +58,7 @@ describe('claims under pressure', function () {
   })
 })
 
-describe('space in the status', function () {
-  this.timeout(60_000)
-
+describe('space in the status', () => {
   it('moves deleted bytes from live to reclaimable within a second', async () => {
     const site = await new SmallDisks().start([500, 500, 500])
     await site.put('a')

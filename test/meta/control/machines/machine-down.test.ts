@@ -13,8 +13,7 @@ import { v1 } from '../../../../src/wire/messages.ts'
 import type { FakeNode } from '../fake-node.ts'
 import { ControlWorld } from '../world.ts'
 
-describe('controllers: a dead machine', function () {
-  this.timeout(60_000)
+describe('controllers: a dead machine', () => {
   let world: ControlWorld
   /** Machine `a` has the meta node `ma` and the gateway `ga`. */
   let serving: Set<string>

@@ -29,9 +29,7 @@ function startGateway(servers: Servers, name: string, runs: () => boolean): void
   beat()
 }
 
-describe('the removal of a machine', function () {
-  this.timeout(120_000)
-
+describe('the removal of a machine', () => {
   it('replaces a dead one of three with one removal and one join, under the same name and address', async () => {
     const servers = await Servers.of('abc')
     const { fleet, store } = servers
@@ -188,9 +186,7 @@ describe('the removal of a machine', function () {
   })
 })
 
-describe('the status around a removal', function () {
-  this.timeout(120_000)
-
+describe('the status around a removal', () => {
   async function findings(servers: Servers): Promise<string> {
     const { codes, notices } = await servers.wait(servers.store.admin.status())
     return [...codes, ...notices].map(({ code, summary }) => `${code}: ${summary}`).join('\n')
@@ -228,9 +224,7 @@ describe('the status around a removal', function () {
   })
 })
 
-describe('the maintenance of a machine', function () {
-  this.timeout(120_000)
-
+describe('the maintenance of a machine', () => {
   it('moves the leadership away, refuses a second machine, and ends by itself', async () => {
     const servers = await Servers.of('abc')
     const { machines } = servers.store.admin

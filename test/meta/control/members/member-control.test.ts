@@ -12,9 +12,7 @@ const defaultTimers = {
 
 const ids = ({ fleet }: Servers): string[] => fleet.peers.map(({ id }) => id)
 
-describe('the member controller', function () {
-  this.timeout(120_000)
-
+describe('the member controller', () => {
   it('grows to three members under load, in a second each, without a failure or a finding (server rule 9)', async () => {
     const servers = await Servers.of('a', defaultTimers)
     const { fleet, store } = servers

@@ -138,8 +138,7 @@ class Run {
   }
 }
 
-describe('controllers: any failures that leave one replica', function () {
-  this.timeout(120_000)
+describe('controllers: any failures that leave one replica', () => {
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())

@@ -7,9 +7,7 @@ import { codeOf } from '../../../support/outcomes.ts'
 import { begin } from '../claims/kit.ts'
 import { body, SmallDisks } from './kit.ts'
 
-describe('space pressure', function () {
-  this.timeout(60_000)
-
+describe('space pressure', () => {
   it('leaves the grace period alone while there is room', async () => {
     const site = await new SmallDisks().start([500, 500, 500])
     for (let i = 0; i < 3; i++) await site.put('k')

@@ -5,8 +5,7 @@ import { ControlWorld } from '../world.ts'
 
 const hourMs = 3_600_000
 
-describe('controllers: the history', function () {
-  this.timeout(60_000)
+describe('controllers: the history', () => {
   let world: ControlWorld
   const read = () => world.control.leader().history.read()
   const note = () => world.propose({ kind: 'noteService', level: { rate: 1, waitUs: 1, failures: 0, cpu: 0 } })

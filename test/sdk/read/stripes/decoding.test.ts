@@ -48,9 +48,7 @@ function flipped(bytes: Uint8Array, at: number): Uint8Array {
   return copy
 }
 
-describe('degraded reads: the bytes', function () {
-  this.timeout(60_000)
-
+describe('degraded reads: the bytes', () => {
   for (const [scheme, k, m, chunkBytes] of [
     ['4+2', 4, 2, memberBytes],
     ['3+3', 3, 3, 2 * blockBytes],

@@ -23,9 +23,7 @@ function untilDown(cluster: StripeCluster, nodes: readonly string[]): Promise<vo
   })
 }
 
-describe('degraded reads: outages', function () {
-  this.timeout(60_000)
-
+describe('degraded reads: outages', () => {
   it(
     'cost a healthy read no call and no byte',
     withReaders({}, async (cluster) => {

@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { numberOf, say } from '../support/long-run.ts'
 import { unmet } from '../support/requires.ts'
 import { type FaultKind, faultKinds } from './faults.ts'
 import { type Settings, Soak } from './run.ts'
@@ -14,16 +15,6 @@ import { summaryOf } from './summary.ts'
 const usage = `Usage: npm run soak -- [--minutes 60] [--seed N] [--fault-every SECONDS] [--faults KIND,...] [--out FILE]
 The default is a fault every 150 s. --out names the JSON file with the samples.
 Kinds of fault: ${faultKinds.join(', ')}`
-
-function say(line: string): void {
-  console.log(`${new Date().toISOString().slice(11, 19)} ${line}`)
-}
-
-function numberOf(name: string, text: string, min: number, max: number): number {
-  const value = text.trim() === '' ? Number.NaN : Number(text)
-  if (value >= min && value <= max) return value
-  throw new Error(`--${name} must be a number from ${min} to ${max}`)
-}
 
 function readArguments(): Settings & { readonly out: string | undefined } {
   const { values } = parseArgs({

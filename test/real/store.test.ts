@@ -108,21 +108,30 @@ describe('real processes: store', () => {
     expect(await cluster.ok(['get', 'files/a/two', '-'])).to.equal('one')
   })
 
-  it('fails a consistent list with CHANGED when the leader changes', async () => {
+  it('fails a consistent list with CHANGED when the leader has lost its snapshot', async () => {
     const store = await connect({ meta: cluster.meta })
     try {
-      await store.buckets.create('handed-over')
-      const puts = Array.from({ length: 1_100 }, (_, i) => ({ put: { bucket: 'handed-over', key: `o${i}`, body: '' } }))
+      await store.buckets.create('restarted')
+      const puts = Array.from({ length: 1_100 }, (_, i) => ({ put: { bucket: 'restarted', key: `o${i}`, body: '' } }))
       for (let from = 0; from < puts.length; from += 100) await store.commit(puts.slice(from, from + 100))
       const count = async (consistent: boolean, meanwhile: () => Promise<unknown>): Promise<number> => {
         let objects = 0
-        for await (const _ of store.list('handed-over', { consistent })) if (objects++ === 0) await meanwhile()
+        for await (const _ of store.list('restarted', { consistent })) if (objects++ === 0) await meanwhile()
         return objects
       }
-      const handOver = (): Promise<unknown> => cluster.ok(['meta', 'transfer'])
-      expect(await count(true, () => store.delete('handed-over', 'o999'))).to.equal(1_100)
-      expect(await count(false, handOver)).to.equal(1_099)
-      expect(await codeOf(count(true, handOver))).to.equal('CHANGED')
+      // After a transfer, the same node can win the next election, and it still has the snapshot.
+      const restartMeta = async (): Promise<void> => {
+        const ids = cluster.nodes.filter(({ kind }) => kind === 'meta').map(({ id }) => id)
+        await Promise.all(ids.map((id) => cluster.kill(id)))
+        for (const id of ids) cluster.startNode(id)
+        for (const id of ids) await cluster.untilReady(id)
+        await cluster.untilUp()
+      }
+      expect(await count(true, () => store.delete('restarted', 'o999'))).to.equal(1_100)
+      // One restart interrupts both lists.
+      let continued = 0
+      expect(await codeOf(count(true, async () => (continued = await count(false, restartMeta))))).to.equal('CHANGED')
+      expect(continued).to.equal(1_099)
     } finally {
       await store.close()
     }

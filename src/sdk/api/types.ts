@@ -259,8 +259,8 @@ export interface Store extends ChangeFeed {
   delete(bucket: string, key: string, options?: CallLimits & Pick<Conditions, 'ifMatch'>): Promise<void>
   /**
    * Lists objects in byte order of their keys, from a snapshot taken when the first entry is requested. The snapshot is
-   * lost on a leader change, after one idle minute, or after ten minutes in total. The listing then continues from the
-   * current state, or fails with CHANGED if `consistent` is set.
+   * lost when another node leads, after one idle minute, or after ten minutes in total. The listing then continues from
+   * the current state, or fails with CHANGED if `consistent` is set.
    */
   list(bucket: string, options?: FlatListOptions): AsyncGenerator<FlatListEntry, void, void>
   list(bucket: string, options: ListOptions): AsyncGenerator<ListEntry, void, void>

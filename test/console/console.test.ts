@@ -130,10 +130,13 @@ describe('console: the server', () => {
     cluster.patienceMs = 500
     cluster.down = 'no-quorum'
     await until('nobody leads', () => states.at(-1)?.contact === 'no-quorum')
-    const lostMs = performance.now()
+    // Unlike the time, this count does not jump after a stall of the process.
+    let periods = 0
+    const timer = setInterval(() => periods++, cluster.patienceMs).unref()
     cluster.down = 'no'
     await until('it is live again', () => states.at(-1)?.contact === 'live')
-    expect(performance.now() - lostMs).to.be.lessThan(5 * cluster.patienceMs)
+    clearInterval(timer)
+    expect(periods).to.be.below(5)
     close()
   })
 })

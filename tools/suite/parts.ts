@@ -33,8 +33,13 @@ export const guarantees: Readonly<Record<string, readonly string[]>> = {
   Upgrades: ['long/upgrades/roll'],
 }
 
-/** Any commit can break the installation or the move from MinIO, and no faster test would notice. */
-const alsoRequired = ['long/install/install', 'long/install/install-server', 'long/migration/migrate']
+/** Any commit can break an old cluster, the installation or the move from MinIO, and no faster test would notice. */
+const alsoRequired = [
+  'long/ageing/ageing',
+  'long/install/install',
+  'long/install/install-server',
+  'long/migration/migrate',
+]
 /** It skips the clients that .ci/install does not provide. */
 const s3Clients = 'long/s3/s3-clients'
 

@@ -25,13 +25,13 @@ function row(tests: string, simulated: readonly Scenario[] = [], others: readonl
   return { tests: [...(tests.match(/\S+/g) ?? []).map((name) => `long/${name}`), ...others], scenarios: simulated }
 }
 
-const metadata = 'metadata meta-damage stale-metadata backups restore lost-replies slow-hosts'
-const data = 'engine disks repair erasure space'
-const servers = 'server start replacement tasks first-year upgrades/roll'
+const metadata = 'ageing metadata meta-damage stale-metadata backups restore lost-replies slow-hosts'
+const data = 'ageing engine disks repair erasure space'
+const servers = 'ageing server start replacement tasks first-year upgrades/roll'
 
 /** By source folder. The row of the innermost folder applies. */
 export const rows: Readonly<Record<string, Row>> = {
-  'src/archive': row('archive drills/lose-everything', ['archive']),
+  'src/archive': row('ageing archive drills/lose-everything', ['archive']),
   'src/base': row('server clients', ['plain', 'recovery']),
   'src/cli': row('clients tasks first-year install/readme-tour install/single', [], ['demo']),
   'src/config': row('start security install/single install/up'),
@@ -50,7 +50,7 @@ export const rows: Readonly<Record<string, Row>> = {
   'src/drivers/address': row('address'),
   'src/drivers/archive': row('archive'),
   'src/drivers/erasure': row('erasure', ['erasure']),
-  'src/drivers/leveldb': row('metadata meta-damage backups engine'),
+  'src/drivers/leveldb': row('ageing metadata meta-damage backups engine'),
   'src/gateway': row('s3 clients endpoint/gateway-readiness endpoint/gateway-status endpoint/public-url'),
   'src/gateway/nbd': row('volumes drills/kill-volume-gateway'),
   'src/main': row(`${servers} security enrollment install/logs install/up install/install-guide`, [], ['demo']),

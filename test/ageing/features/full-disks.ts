@@ -63,7 +63,11 @@ export function fullDisks(context: Context): Feature {
   }
 
   return {
-    required: { 'MiB freed by punching holes': [1, 2], 'samples of a full disk': [10, 10] },
+    required: {
+      'MiB freed by punching holes': [1, 0.5],
+      'extents compacted': [0, 0.2],
+      'samples of a full disk': [10, 10],
+    },
     prepare: async () => {
       for (const { disk } of cluster.machines) await writeFile(join(disk, 'foreign'), Buffer.alloc(foreignMiB * MiB))
       await bucket.create()

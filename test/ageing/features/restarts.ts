@@ -18,7 +18,8 @@ export function restarts({ cluster, tally, random }: Context): Feature {
   }
 
   async function restart(signal: AbortSignal): Promise<void> {
-    await untilPuts(hasPeers ? keys / 2 : 2 * keys, signal)
+    // An only machine runs longer each time, so that its processes age too.
+    await untilPuts(hasPeers ? keys / 2 : keys * (2 + tally.of('restarts') / 2), signal)
     if (signal.aborted) return
     const machine = machines[random.below(machines.length)]!
     const stop = (): Promise<void> => cluster.stop(machine, kills ? 'kill' : 'stop')

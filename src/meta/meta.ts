@@ -24,6 +24,7 @@ import { createCalls, redirectWithoutState } from './rpc/handlers.ts'
 import { readIdentity } from './common/identity.ts'
 import { AlertExchange } from './alerts/exchange.ts'
 import { Caller } from './rpc/callers.ts'
+import { FailureNote } from './state/failure-note.ts'
 import { MasterKeyGuard } from './state/key-check.ts'
 import { type ClusterFacts, createMachine, type MetaMachine } from './state/machine.ts'
 import { OwnReports } from './tasks/own-report.ts'
@@ -75,6 +76,8 @@ export interface MetaNode {
   propose(command: Command): Promise<Reply>
   /** Called once on a fatal error. */
   onFatal(handler: (reason: Error) => void): void
+  /** What a process that ends on `error` must write to the file `failureFile`, if anything. */
+  failureNoteOf(error: unknown): Uint8Array | undefined
 }
 
 /** Creates a meta node, without I/O before `start`. `limits` overrides Raft's defaults, for tests. */
@@ -91,6 +94,7 @@ class Node implements MetaNode {
   /** Its wall clock is the cluster's time. */
   readonly #env: Env
   readonly #files: NodeStores['files']
+  readonly #failures: FailureNote
   readonly #id: string
   readonly #machine: MetaMachine
   readonly #replicator: RaftReplicator
@@ -120,6 +124,7 @@ class Node implements MetaNode {
 
   constructor(env: Env, stores: NodeStores, config: MetaConfig, limits: Partial<RaftLimits>) {
     this.#files = stores.files
+    this.#failures = new FailureNote(stores.files)
     this.#id = config.id
     this.#machine = createMachine(stores, env.clock, env.tasks)
     this.#witness = config.witness
@@ -154,6 +159,7 @@ class Node implements MetaNode {
     this.#replicator.onLeadership((term, loss) => this.#onLeadership(term, loss))
     const fatal = (reason: Error): void => {
       this.#fatal = true
+      this.#failures.record(reason, this.status().commit)
       for (const handler of this.#fatalHandlers) handler(reason)
     }
     this.#replicator.onFatal(fatal)
@@ -216,6 +222,7 @@ class Node implements MetaNode {
 
   start(diedMs?: number): Promise<void> {
     this.#starting = this.#start(diedMs)
+    this.#starting.catch((error: unknown) => this.#failures.record(error, 0))
     return this.#starting
   }
 
@@ -231,6 +238,7 @@ class Node implements MetaNode {
   }
 
   async #openState(joinIndex: number): Promise<void> {
+    await this.#failures.open(this.#env.clock)
     await this.#machine.open()
     this.#masterKey.start(this.#machine.appliedIndex() < joinIndex)
     this.#rotation.start()
@@ -259,6 +267,7 @@ class Node implements MetaNode {
       await this.#starting.catch(() => undefined)
       for (const part of [this.#security, this.#masterKey, this.#rotation]) part.stop()
     }
+    await this.#failures.close()
     await this.#machine.close()
   }
 
@@ -325,6 +334,10 @@ class Node implements MetaNode {
 
   onFatal(handler: (reason: Error) => void): void {
     this.#fatalHandlers.push(handler)
+  }
+
+  failureNoteOf(error: unknown): Uint8Array | undefined {
+    return this.#failures.contentAfter(error, this.status().commit)
   }
 
   #onLeadership(term: number | undefined, loss: LeaderLoss | undefined): void {

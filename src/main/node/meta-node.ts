@@ -4,8 +4,9 @@
  * ten seconds. After a failed disk write it exits with the reason; acknowledged entries are safe on the other nodes.
  */
 
+import { writeFileSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import { dirname, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { smallLimitsVariable } from '../../config/environment.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import { filesystemId, hostName, machineId } from '../../drivers/system/machine-id.ts'
@@ -13,6 +14,7 @@ import { logInBackground } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { readLastAlive, removeLastAlive } from '../../meta/common/last-alive.ts'
 import { createMetaNode, type MetaNode } from '../../meta/meta.ts'
+import { failureFile } from '../../meta/state/failure-note.ts'
 import { metaStores } from './meta-stores.ts'
 import type { NodeEnv } from '../compose.ts'
 import { listenNode, stopNode } from './listen.ts'
@@ -60,13 +62,28 @@ export async function runMetaNode(
   env.log.info('meta node listens', { address: ports.address, http: ports.admin.port, directory: config.dataDir })
   // The log file is often on the drive of the metadata, and the node must be able to report that it hangs.
   const endBackgroundLog = security.sharesProcess ? undefined : logInBackground()
-  const end = await untilEnd(env, node, stopped, diedMs)
+  const stopNoting = noteCrashes(node, config.dataDir)
+  const end = await untilEnd(env, node, stopped, diedMs).finally(stopNoting)
   await endBackgroundLog?.()
   env.log.info('meta node stops', { why: end.why === 'signal' ? end.signal : end.reason.message })
   await stopNode(env, ports, () => node.stop())
   if (end.why === 'signal') await removeLastAlive(stores.files)
   if (end.why === 'failure') throw end.reason
   env.log.info('meta node stopped')
+}
+
+/** An uncaught error ends the process at once, so the note is written synchronously and before the other handlers. */
+function noteCrashes(node: MetaNode, directory: string): () => void {
+  const note = (error: unknown): void => {
+    try {
+      const content = node.failureNoteOf(error)
+      if (content !== undefined) writeFileSync(join(directory, failureFile), content, { mode: 0o600 })
+    } catch {
+      // The error that ends the process is the one to report.
+    }
+  }
+  process.on('uncaughtExceptionMonitor', note).prependListener('unhandledRejection', note)
+  return () => void process.off('uncaughtExceptionMonitor', note).off('unhandledRejection', note)
 }
 
 /** Starts the node and waits for a signal or a fatal error. */

@@ -274,7 +274,7 @@ export function composeMachine(start: MachineStart): Machine {
   start.alerter.consoleUrl = () => publicEntry(layout, enrollment.assignment).consoleUrl
   const endpoint = new MachineEndpoint(layout, () => enrollment.assignment)
   for (const warning of endpoint.report()?.warnings ?? []) say(warning)
-  const backups = memberBackups(env, layout)
+  const backups = memberBackups(env, layout, () => machine.restartMember())
   const releases = composeReleases(start, targets)
   let store: Store | undefined
   const disks = disksOf(start, (id, whileStopped) => machine.restartStorage(id, whileStopped))

@@ -12,7 +12,11 @@ import { dataDirectory, diskDirectory } from '../node/directories.ts'
 import { certificateOf, type Layout } from './child-arguments.ts'
 import { withOwnClient } from './own-client.ts'
 
-export function memberBackups(env: Pick<Env, 'clock' | 'log' | 'tasks'>, layout: Layout): MemberBackups {
+export function memberBackups(
+  env: Pick<Env, 'clock' | 'log' | 'tasks'>,
+  layout: Layout,
+  restartMember: () => Promise<void>,
+): MemberBackups {
   const { settings, addresses } = layout
   const { dir, backupMs: intervalMs } = settings
   const address = addressOf(addresses.host, addresses.port)
@@ -24,7 +28,8 @@ export function memberBackups(env: Pick<Env, 'clock' | 'log' | 'tasks'>, layout:
     if (memberId !== undefined) {
       await withOwnClient(env, meta, certificateOf(settings, 'meta', memberId), (store, net) => {
         const member = { net, address, clusterId }
-        return runKeeper(own, { ...options, store, member, data: dataDirectory(dir), disks, intervalMs }, signal)
+        const places = { data: dataDirectory(dir), disks, check: { memberId, restartMember } }
+        return runKeeper(own, { ...options, ...places, store, member, intervalMs }, signal)
       })
     } else if (gatewayId !== undefined) {
       const files = certificateOf(settings, 'gateway', gatewayId)

@@ -41,12 +41,12 @@ function omitsDiskIndex(cluster: Uint8Array): boolean {
 }
 
 /** The pieces of a consistent view; closes it at the end, also when the reader stops early. */
-export async function* imagePieces(view: KvSnapshot): AsyncGenerator<Uint8Array> {
+export async function* imagePieces(view: KvSnapshot, ranges?: readonly KvRange[]): AsyncGenerator<Uint8Array> {
   try {
     // Pack record by record. Packing a whole piece at once would block the event loop for milliseconds.
     let piece = new Uint8Array(0)
     let length = 0
-    for (const range of await imageRanges(view)) {
+    for (const range of ranges ?? (await imageRanges(view))) {
       for await (const { key, value } of view.iterate(range)) {
         const entryBytes = headBytes + key.length + value.length
         if (length + entryBytes > piece.length) {
@@ -84,6 +84,11 @@ export function* recordsFrom(piece: Uint8Array, prefix: number): Generator<KvEnt
 export class ImageReader {
   #last: Uint8Array | undefined
   #diskIndexOmitted = false
+  readonly #buildsDiskIndex: boolean
+
+  constructor({ buildsDiskIndex }: { readonly buildsDiskIndex: boolean } = { buildsDiskIndex: true }) {
+    this.#buildsDiskIndex = buildsDiskIndex
+  }
 
   #take(key: Uint8Array, value: Uint8Array, group: KvOperation[]): void {
     if (this.#last !== undefined && compareBytes(this.#last, key) >= 0) throw damaged('keys do not rise')
@@ -91,7 +96,7 @@ export class ImageReader {
     group.push({ type: 'put', key, value })
     // The cluster record comes before every chunk.
     if (key[0] === clusterPrefix && key.length === 1) this.#diskIndexOmitted = omitsDiskIndex(value)
-    else if (key[0] === chunkPrefix && this.#diskIndexOmitted) {
+    else if (key[0] === chunkPrefix && this.#diskIndexOmitted && this.#buildsDiskIndex) {
       for (const mirror of diskIndexEntriesOf(keyParts.chunk(key), value)) group.push({ type: 'put', ...mirror })
     }
   }

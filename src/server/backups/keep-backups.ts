@@ -15,14 +15,16 @@ import type { Env } from '../../ports/env.ts'
 import { type Task, taskOf } from '../../ports/tasks.ts'
 import type { Admin, BackupSummary, ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { sleep, within } from '../../sdk/call/scope.ts'
+import { type CheckOptions, StateChecker } from '../check/state-checker.ts'
 import type { DataDirectory, DiskDirectory } from '../directories.ts'
 import { BackupJournals } from '../journal/backup-journals.ts'
 import type { MemberLink } from '../journal/feed.ts'
 import { metaName } from '../member/meta-directory.ts'
 import { reportRollback } from '../metadata/rollback-note.ts'
+import { asksOwnMember, chooseStep, largeCopies } from './choice.ts'
 import type { DiskEnv } from './disk-io.ts'
 import { BackupDisk, type StoredBackup } from './disk.ts'
-import { MachineBackups } from './machine-backups.ts'
+import { type Kept, MachineBackups } from './machine-backups.ts'
 import { paced } from './pace.ts'
 import { askStandings, type Standings } from './standing.ts'
 
@@ -53,6 +55,8 @@ export interface KeeperOptions {
   readonly data?: DataDirectory | undefined
   /** The machine's own meta node. Without it, no journal is kept. */
   readonly member?: (MemberLink & { readonly clusterId: string }) | undefined
+  /** Without it, or without `data` and `member`, the backups are not checked against each other. */
+  readonly check?: Pick<CheckOptions, 'memberId' | 'restartMember'> | undefined
   /** Default one hour, at most a day. */
   readonly intervalMs?: number | undefined
   /** A backup above this size is taken only at this longer interval, and is not read again after a start. */
@@ -86,6 +90,7 @@ class Keeper {
   readonly #settings: Settings
   readonly #disks: readonly BackupDisk[]
   readonly #journals: BackupJournals | undefined
+  readonly #checker: StateChecker | undefined
   readonly #signal: AbortSignal
   readonly #afterFailure: Backoff
   /** For a backup that is stored, but lacks its second copy or its claim. That may last, so it backs off further. */
@@ -98,6 +103,7 @@ class Keeper {
   /** The copies of the newest backup that this process has verified. */
   #copies: readonly StoredBackup[] = []
   #isHeld = false
+  #hasStoppedTask = false
   #isOnlyMember = false
   #wantsJournal = false
   #hasBackup = false
@@ -110,7 +116,7 @@ class Keeper {
   #onProgress: (() => void) | undefined
 
   constructor(env: KeeperEnv, settings: Settings, signal: AbortSignal) {
-    const { store, machine, member, disks, intervalMs } = settings
+    const { store, machine, member, disks, data, check, intervalMs } = settings
     this.#env = env
     this.#settings = settings
     const onProgress = (): void => {
@@ -129,26 +135,31 @@ class Keeper {
       onProgress: () => this.#tellReady(),
     }
     this.#journals = member && new BackupJournals(env, { ...options, member, clusterId: member.clusterId }, signal)
+    if (member === undefined || data === undefined || check === undefined) return
+    const events = { onNeedsBackup: () => this.#takeSoon(), onChecked: () => this.#wake.abort() }
+    const places = { admin: store.admin, clusterId: member.clusterId, data, disks }
+    this.#checker = new StateChecker(env, { ...check, ...places, ...events }, signal)
+  }
+
+  #takeSoon(): void {
+    this.#isChanged = true
+    this.#wake.abort()
   }
 
   async run(): Promise<void> {
     const { clock } = this.#env
     const signal = this.#signal
     const pause = (ms: number, until: AbortSignal): Promise<void> => sleep(clock, ms, until).catch(() => undefined)
-    const interrupt = (): void => {
-      this.#isChanged = true
-      this.#wake.abort()
-    }
     const stop = (): void => {
       this.needsLastBackup = this.#isOnlyMember && !(this.#wantsJournal && this.#isComplete)
-      interrupt()
+      this.#takeSoon()
     }
     signal.addEventListener('abort', stop, { once: true })
-    this.#settings.changes?.addEventListener('change', interrupt, { signal })
+    this.#settings.changes?.addEventListener('change', () => this.#takeSoon(), { signal })
     const task = taskOf(this.#env, 'back up the metadata', {
       coveredBy: ['BACKUP_STALE', 'DISK_FAILED', 'DELETES_HELD'],
     })
-    const journaling = this.#journals && Promise.all([this.#journals.run(), this.#watchHold()])
+    const journaling = this.#journals && Promise.all([this.#journals.run(), this.#watchStatus(), this.#checker?.run()])
     while (!signal.aborted) {
       // A change during the round has aborted `wake`, so it gets a backup of its own.
       await pause(await this.#round(task), this.#wake.signal)
@@ -177,14 +188,22 @@ class Keeper {
     if (this.#hasBackup && this.#isComplete) this.#settings.onReady?.()
   }
 
-  /** The others may be rolled back while this machine runs. `status` can advise its journal only after a round. */
-  async #watchHold(): Promise<void> {
+  /**
+   * The others may be rolled back while this machine runs. `status` can advise its journal only after a round. A task may
+   * have stopped on a wrong record, which the check of a new backup finds.
+   */
+  async #watchStatus(): Promise<void> {
     const signal = this.#signal
     while (!signal.aborted) {
       await sleep(this.#env.clock, retryMaxMs, signal).catch(() => undefined)
-      if (signal.aborted || this.#isHeld) continue
+      if (signal.aborted) return
       const status = await this.#settings.store.admin.status({ signal }).catch(() => undefined)
-      if (status?.codes.some(({ code }) => code === 'DELETES_HELD')) this.#wake.abort()
+      const has = (wanted: string): boolean => status?.codes.some(({ code }) => code === wanted) === true
+      if (!this.#isHeld && has('DELETES_HELD')) this.#wake.abort()
+      if (!this.#hasStoppedTask && has('TASK_STOPPED')) this.#takeSoon()
+      this.#hasStoppedTask ||= has('TASK_STOPPED')
+      // A start of the meta node may have rebuilt the state.
+      this.#checker?.wake()
     }
   }
 
@@ -221,7 +240,7 @@ class Keeper {
 
   /** Resolves to what the backup still lacks, if anything. */
   async #ensureBackup(): Promise<string | undefined> {
-    const { store, machine, intervalMs } = this.#settings
+    const { store, machine, intervalMs, large = largeDefault } = this.#settings
     const status = await store.admin.status({ signal: this.#signal })
     this.#isOnlyMember = status.meta.length === 1
     this.#wantsJournal = status.clusterVersion >= historyVersion
@@ -236,40 +255,41 @@ class Keeper {
       ({ index, standing = 'contained' }) => index === known?.index && standing === 'contained',
     )
     const isDue = nowMs >= this.#dueMs
-    const large = this.#wantsJournal ? this.#largeCopies(recorded) : []
-    this.#copies = large.length > 0 ? large : await backups.intactCopies(isDue ? [] : recorded, this.#copies)
+    const unread = this.#wantsJournal && this.#journals ? largeCopies(recorded, this.#copies, large.bytes) : []
+    this.#copies = unread.length > 0 ? unread : await backups.intactCopies(isDue ? [] : recorded, this.#copies)
     const [current] = this.#copies
-    if (current !== undefined) await this.#journals?.resume(current, standings, large.length > 0)
-    const isContinued = current !== undefined && this.#journals?.needsBackup !== true
-    const renewal = isContinued && isDue ? await this.#renew(current, standings) : undefined
-    const isCurrent = isContinued && (!isDue || renewal === 'current')
-    if (!isCurrent) await backups.makeRoom(standings, this.#firstInHold)
+    if (current !== undefined) await this.#journals?.resume(current, standings, unread.length > 0)
+    const journal = this.#journals === undefined ? 'none' : this.#journals.needsBackup ? 'broken' : 'continues'
+    const step = chooseStep({ hasBackup: current !== undefined, isDue, needsFull: this.#needsFull, journal })
+    const renewal = current !== undefined && step === 'renew' ? await this.#renew(current, standings) : undefined
+    const isCurrent = current !== undefined && (step === 'keep' || renewal === 'current')
+    if (!isCurrent) await backups.makeRoom(standings, await this.#kept(standings, true))
+    const previous = renewal === 'old' ? current : undefined
     const { newest, isClaimed } = isCurrent
       ? { newest: current, isClaimed: true }
-      : await this.#take(backups, renewal === 'old' ? current : undefined)
+      : await this.#take(backups, previous, asksOwnMember(standings, previous !== undefined, large.bytes))
     const isSpread = await backups.spread(this.#copies, newest)
     // The copy that was not read since it was stored may be the cause.
     if (!isSpread && isCurrent && backups.hasMetDamage) [this.#needsFull, this.#dueMs] = [true, nowMs]
     // A backup can take long, and a hold may have begun meanwhile.
-    await backups.prune(isCurrent ? standings : await this.#askStandings(status, backups), newest, this.#firstInHold)
+    const latest = isCurrent ? standings : await this.#askStandings(status, backups)
+    await backups.prune(latest, newest, await this.#kept(latest, false))
+    this.#checker?.offer(latest)
     if (!isClaimed) return 'the leader has not recorded it'
     return isSpread ? undefined : `it has no second copy: ${[...backups.faults.values()].join('; ')}`
   }
 
-  /** The copies that need no second reading: they were verified when they were stored, and none is shorter than another. */
-  #largeCopies(recorded: Standings['backups']): StoredBackup[] {
-    const { large = largeDefault } = this.#settings
-    const same = this.#copies.filter(({ name }) => name === recorded[0]?.name)
-    const longest = Math.max(...[...recorded, ...same].map(({ bytes }) => bytes))
-    if (this.#journals === undefined || longest <= large.bytes) return []
-    return recorded.filter(({ bytes, standing }) => bytes === longest && standing === 'contained')
+  /** On a full disk, a backup that still waits for its check yields to the next one, unless the state is known to be wrong. */
+  async #kept(standings: Standings, isDiskFull: boolean): Promise<Kept> {
+    const { indexes = [], isWrong = false } = (await this.#checker?.needs(standings)) ?? {}
+    return { firstInHold: this.#firstInHold, checkedIndexes: isDiskFull && !isWrong ? [] : indexes }
   }
 
   /** Lets the journal stand in for a new backup. `old`: it does so, but the daily backup is due. */
   async #renew(backup: StoredBackup, standings: Standings): Promise<'current' | 'old' | undefined> {
     const { clock, log } = this.#env
     const { intervalMs, large = largeDefault } = this.#settings
-    if (this.#needsFull || this.#journals === undefined) return undefined
+    if (this.#journals === undefined) return undefined
     const hasJournal = this.#journals.paths.length > 0
     if (hasJournal && !(await this.#journals.verify(backup, standings))) return undefined
     const claim = hasJournal ? await this.#renewClaim(backup) : 'behind'
@@ -298,6 +318,7 @@ class Keeper {
   async #take(
     backups: MachineBackups,
     previous: StoredBackup | undefined,
+    isFromOwnMember: boolean,
   ): Promise<{ readonly newest: StoredBackup; readonly isClaimed: boolean }> {
     const { store, machine, intervalMs, member } = this.#settings
     const { clock, log } = this.#env
@@ -326,7 +347,7 @@ class Keeper {
       }
       const summary = await store.admin.backup(take, {
         schedule: { machine, intervalMs },
-        from: previous && member?.address,
+        from: isFromOwnMember ? member?.address : undefined,
         signal,
       })
       isClaimed = Boolean(summary.claim)

@@ -6,8 +6,7 @@
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { BackupDisk, DiskRoom, StoredBackup } from './disk.ts'
-import type { BackupPosition } from './names.ts'
-import { type PruneOptions, surplusFiles } from './prune.ts'
+import { assertPrunable, type PruneOptions, surplusFiles } from './prune.ts'
 import type { Standings } from './standing.ts'
 
 export const copiesWanted = 2
@@ -25,6 +24,9 @@ interface OpenJournals {
   readonly paths: readonly string[]
   isOpen(id: string): boolean
 }
+
+/** The older files that must stay. */
+export type Kept = Pick<PruneOptions, 'firstInHold' | 'checkedIndexes'>
 
 /** Make one for each round, because it looks at the disks only once. */
 export class MachineBackups {
@@ -112,22 +114,22 @@ export class MachineBackups {
     return false
   }
 
-  /** Deletes the surplus among the files that are older than `verified`. A full disk keeps no older backup. */
-  prune(standings: Standings, verified: StoredBackup, firstInHold: BackupPosition | undefined): Promise<void> {
+  /** Deletes the surplus among the files that are older than `verified`. A full disk keeps only those that `kept` names. */
+  prune(standings: Standings, verified: StoredBackup, kept: Kept): Promise<void> {
     const bytesMax = (disk: BackupDisk): number =>
       (this.#usable.find((one) => one.disk === disk && one.roomBytes > 0)?.totalBytes ?? 0) * filesystemShare
-    return this.#remove(standings, { verified, firstInHold, bytesMax }, this.disks)
+    return this.#remove(standings, { ...kept, verified, bytesMax }, this.disks)
   }
 
   /** On a full disk, the older files make room for the next backup. */
-  async makeRoom(standings: Standings, firstInHold: BackupPosition | undefined): Promise<void> {
+  async makeRoom(standings: Standings, kept: Kept): Promise<void> {
     for (const { disk, roomBytes } of this.#usable) {
       const own = standings.backups.filter((one) => one.disk === disk)
       const verified = own.find(({ standing = 'contained' }) => standing === 'contained')
       // The state may have grown since.
       if (verified === undefined || own.length === 1 || roomBytes > 2 * verified.bytes) continue
       if (await this.#isIntact(verified))
-        await this.#remove(standings, { verified, firstInHold, bytesMax: () => 0 }, [disk])
+        await this.#remove(standings, { ...kept, verified, bytesMax: () => 0 }, [disk])
     }
   }
 
@@ -137,7 +139,9 @@ export class MachineBackups {
     from: readonly BackupDisk[],
   ): Promise<void> {
     const isJournalOpen = (id: string): boolean => this.#journals?.isOpen(id) === true
-    for (const { disk, name } of surplusFiles(standings, { ...options, isJournalOpen })) {
+    const surplus = surplusFiles(standings, { ...options, isJournalOpen })
+    for (const file of surplus) assertPrunable(standings, { ...options, isJournalOpen }, file)
+    for (const { disk, name } of surplus) {
       if (from.includes(disk)) await this.#try(disk, () => disk.io.remove(name))
     }
   }

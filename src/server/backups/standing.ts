@@ -1,5 +1,6 @@
 /** Asks the leader whether its history contains the backups and journals of this machine (docs/RULES.md, history rule 1). */
 
+import { counted } from '../../base/async/counted.ts'
 import { compareBytes } from '../../base/bytes.ts'
 import { currentMark, recordsOf } from '../../core/meta/history/read.ts'
 import { historyKeys } from '../../core/meta/history/schema.ts'
@@ -16,7 +17,8 @@ import type { BackupDisk, StoredBackup } from './disk.ts'
 
 export interface Standings {
   /** Newest first. A backup has no standing if it is damaged, or if the leader is too old to say. */
-  readonly backups: readonly (StoredBackup & { readonly standing: HistoryStanding | undefined })[]
+  readonly backups: readonly (StoredBackup &
+    Partial<Pick<BackupStart, 'node' | 'digest'>> & { readonly standing: HistoryStanding | undefined })[]
   readonly journals: readonly { readonly journal: StoredJournal; readonly standing: HistoryStanding | undefined }[]
   readonly deletesHeld: boolean
 }
@@ -29,7 +31,8 @@ export interface StandingOptions {
   report(report: HistoryReport): Promise<HistoryVerdict>
 }
 
-interface BackupStart extends BackupHead {
+export interface BackupStart extends BackupHead {
+  readonly digest: number
   readonly mark: Mark | undefined
   readonly committedMs: number
 }
@@ -43,28 +46,36 @@ const knownStartsMax = 64
 const nearBytes = 2 * 1024 * 1024
 
 /** The records of the history come early in an image, so this reads only the start of the file. */
-async function readStart({ disk, name, bytes: fileBytes }: StoredBackup): Promise<BackupStart | undefined> {
-  const known = knownStarts.get(disk) ?? new Map<string, BackupStart>()
-  const id = `${name} ${fileBytes}`
-  if (known.has(id)) return known.get(id)
-  const reader = new BackupReader(disk.sumInto)
+export async function readBackupStart(
+  file: AsyncIterable<Uint8Array>,
+  sumInto: BackupDisk['sumInto'],
+): Promise<BackupStart | undefined> {
+  const reader = new BackupReader(sumInto)
   const records = new Map<string, Uint8Array>()
   const state: StateReader = { getSync: (key) => records.get(keyName(key)) }
   let head: BackupHead | undefined
-  let readBytes = 0
-  for await (const bytes of disk.io.read(name)) {
-    readBytes += bytes.length
+  for await (const bytes of file) {
     for (const part of reader.push(bytes)) {
       if (part.kind === 'head') head = part.head
       const isPast = part.kind === 'piece' ? collect(part.piece, records) : part.kind === 'end'
       if (!isPast || head === undefined) continue
-      const start = { ...head, mark: currentMark(recordsOf(state)), committedMs: readApplied(state).timeMs }
-      if (known.size >= knownStartsMax) known.clear()
-      if (readBytes > nearBytes) knownStarts.set(disk, known.set(id, start))
-      return start
+      const { timeMs: committedMs, digest } = readApplied(state)
+      return { ...head, mark: currentMark(recordsOf(state)), committedMs, digest }
     }
   }
   return undefined
+}
+
+export async function readStart({ disk, name, bytes: fileBytes }: StoredBackup): Promise<BackupStart | undefined> {
+  const known = knownStarts.get(disk) ?? new Map<string, BackupStart>()
+  const id = `${name} ${fileBytes}`
+  if (known.has(id)) return known.get(id)
+  let readBytes = 0
+  const file = counted(disk.io.read(name), (bytes) => void (readBytes += bytes.length))
+  const start = await readBackupStart(file, disk.sumInto)
+  if (known.size >= knownStartsMax) known.clear()
+  if (start !== undefined && readBytes > nearBytes) knownStarts.set(disk, known.set(id, start))
+  return start
 }
 
 /** True if the piece goes beyond the records of the history. */
@@ -95,7 +106,7 @@ export async function askStandings(disks: readonly BackupDisk[], options: Standi
     const { createdMs: timeMs, incarnation, index, mark, committedMs } = start
     const path = backup.file
     const standing = await ask({ kind: 'backup', path, timeMs, incarnation, index, mark, committedMs })
-    backups.push({ ...backup, standing })
+    backups.push({ ...backup, standing, node: start.node, digest: start.digest })
   }
   const journals: Standings['journals'][number][] = []
   for (const journal of await findJournals(disks, clusterId)) {

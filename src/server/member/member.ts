@@ -5,6 +5,7 @@
  * new cluster.
  */
 
+import { assert } from '../../base/assert.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { BackupDisk } from '../backups/disk.ts'
@@ -65,6 +66,12 @@ export class Member {
     if (this.#damage !== undefined && isOnlyMember(assignment)) throw new StoreError('DATA_LOST', this.#damage)
   }
 
+  /** Stops the node, and follows the last assignment again, which checks the directory. Rejects as `follow` does. */
+  async restart(): Promise<void> {
+    this.#queue = this.#queue.then(() => this.stop())
+    if (this.assignment !== undefined) await this.follow(this.assignment)
+  }
+
   /** Resolves when the calls of `follow` so far have ended. */
   settled(): Promise<void> {
     return this.#queue
@@ -85,10 +92,11 @@ export class Member {
     )
     this.#damage = stored === member?.id ? damage : undefined
     const isLost = member !== undefined && (stored === member.id ? damage !== undefined : member.state === 'member')
-    if (this.#process.id !== member?.id || isLost || damage !== undefined) await this.stop()
+    const isForeign = stored !== undefined && stored !== member?.id
+    if (this.#process.id !== member?.id || isLost || isForeign || damage !== undefined) await this.stop()
     // Only a restore can replace the only member, and it needs whatever the directory holds.
     const awaitsRestore = isLost && isOnlyMember(assignment)
-    if (stored !== undefined && stored !== member?.id && !awaitsRestore) await this.#moveAside(stored)
+    if (isForeign && !awaitsRestore) await this.#moveAside(stored)
     const isFatal = this.#damage !== undefined && isOnlyMember(assignment)
     if (isLost && !isFatal && this.lostId !== member.id)
       this.#say(this.#damage ?? lostLine(this.#data.path, assignment))
@@ -108,6 +116,7 @@ export class Member {
   }
 
   async #moveAside(id: string): Promise<void> {
+    assert(this.#process.id === undefined, 'a meta directory is moved only while its node is stopped')
     const aside = await moveMetaAside(this.#data, `removed-${id}`)
     this.#say(
       `meta node ${id} is no longer a member: its data is in ${aside}, and can be deleted when the cluster is healthy`,

@@ -11,6 +11,7 @@ import { isOnlyMember, metaName } from '../member/meta-directory.ts'
 import { catchUp } from './catch-up.ts'
 import { recoverAfterLoss, repairDirectory, repairIdentity } from './repair.ts'
 import { orDamage } from './repair-state.ts'
+import { BrokenStateError } from './wrong-state.ts'
 
 export interface PrepareOptions {
   readonly data: DataDirectory
@@ -37,13 +38,29 @@ async function prepare({ data, disks, assignment, say }: PrepareOptions): Promis
   )
 }
 
+/** The cause may be a bug, so a restore is the last resort. */
+function brokenAdvice({ data, assignment }: PrepareOptions, { message }: BrokenStateError): string {
+  const restore = `run "${restoreCommand(data.path)}"`
+  const isAlone = isOnlyMember(assignment)
+  return [
+    `${data.path}/${metaName} cannot be used: ${message}`,
+    'Nothing was deleted: keep the directory and the backups',
+    ...(isAlone ? [] : ['This member is replaced if the others are a majority and keep running']),
+    'If this began with an upgrade, go back to the release before it. Otherwise try the newest release, and report this message',
+    `As a last resort, ${restore}${isAlone ? '' : ' on one machine'}, which continues from the last entry that applies and holds deletes`,
+  ].join('. ')
+}
+
 /**
  * Rebuilds whatever is damaged and can be derived. If the node must not start, resolves to a message that says why and
  * what to do. Rejects if the directory cannot be used for now, as on a full filesystem. Safe to repeat after a crash.
  */
 export async function prepareMetadata(options: PrepareOptions): Promise<string | undefined> {
-  const damage = await orDamage(prepare(options))
+  const broken = (error: unknown): Promise<BrokenStateError> =>
+    error instanceof BrokenStateError ? Promise.resolve(error) : Promise.reject(error)
+  const damage = await orDamage(prepare(options).catch(broken))
   if (damage === undefined) return undefined
+  if (typeof damage !== 'string') return brokenAdvice(options, damage)
   const { data, assignment } = options
   const problem = `${data.path}/${metaName} is damaged: ${damage}`
   const restore = `run "${restoreCommand(data.path)}"`

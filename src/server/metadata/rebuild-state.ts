@@ -1,6 +1,6 @@
 /** Derives a state store from the backups and journals on a machine's disks. */
 
-import { BackupReader } from '../../core/meta/schema/backup-format.ts'
+import { assert } from '../../base/assert.ts'
 import type { AppliedRecord } from '../../core/meta/schema/records.ts'
 import { readApplied } from '../../core/meta/view.ts'
 import { type Replayed, replayJournals } from '../../meta/journal/replay.ts'
@@ -8,6 +8,7 @@ import { fillStore } from '../../meta/state/image.ts'
 import type { Kv, KvFactory } from '../../ports/kv.ts'
 import type { BackupDisk, StoredBackup } from '../backups/disk.ts'
 import { newestFirst } from '../backups/names.ts'
+import { piecesOf } from '../check/replay.ts'
 import { findJournals } from '../journal/stored.ts'
 
 export interface RebuiltState extends Replayed {
@@ -27,14 +28,6 @@ export interface RebuildOptions {
   accepts(state: Kv, rebuilt: RebuiltState): boolean | Promise<boolean>
 }
 
-async function* piecesOf({ disk, name }: StoredBackup): AsyncGenerator<Uint8Array> {
-  const reader = new BackupReader(disk.sumInto)
-  for await (const bytes of disk.io.read(name)) {
-    for (const part of reader.push(bytes)) if (part.kind === 'piece') yield part.piece
-  }
-  reader.finish()
-}
-
 /** The backups on those disks that can be listed, newest first. The files are not read. */
 export async function findBackups(disks: readonly BackupDisk[]): Promise<StoredBackup[]> {
   return (await Promise.all(disks.map((disk) => disk.list().catch(() => [])))).flat().sort(newestFirst)
@@ -50,6 +43,7 @@ export async function rebuildState(
   options: RebuildOptions,
 ): Promise<RebuiltState | undefined> {
   const { disks, clusterId, incarnation, lastIndex = Number.POSITIVE_INFINITY } = options
+  assert(!/^state(-\d+)?$/.test(name) || (await stores.list?.())?.includes(name) !== true, `${name} is no state in use`)
   const journals = await findJournals(disks, clusterId)
   const tried = new Set<string>()
   for (const backup of await findBackups(disks)) {

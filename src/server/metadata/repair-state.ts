@@ -4,7 +4,9 @@
  * Invariant: a new store gets the name of a state only when it is complete, and the damaged one stays until then.
  */
 
+import { assert } from '../../base/assert.ts'
 import { utf8 } from '../../base/bytes.ts'
+import { SchemaError } from '../../base/schema.ts'
 import { decodeCommand } from '../../core/meta/schema/commands.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import type { AppliedRecord } from '../../core/meta/schema/records.ts'
@@ -20,7 +22,7 @@ import type { BackupDisk } from '../backups/disk.ts'
 import { rebuildState } from './rebuild-state.ts'
 import { setAside } from './set-aside.ts'
 
-const scratchName = 'state-rebuilt'
+export const scratchName = 'state-rebuilt'
 /** Entries before a rebuilt state that are compared with it. */
 const comparedEntries = 256
 
@@ -40,7 +42,7 @@ export interface StateContext {
   readonly report: (line: string) => void
 }
 
-interface Found {
+export interface Found {
   readonly name: string
   readonly applied: AppliedRecord
   readonly source: string
@@ -63,6 +65,9 @@ async function appliedIn(stores: NodeStores, name: string): Promise<AppliedRecor
     // Unlike `getSync`, this gives damage its error code.
     await kv.get(keys.applied())
     return readApplied(kv)
+  } catch (error) {
+    if (!(error instanceof SchemaError)) throw error
+    throw new StoreError('CORRUPT', `the record of the last applied entry in ${name} is malformed`, { cause: error })
   } finally {
     await kv.close()
   }
@@ -82,7 +87,7 @@ async function storeNumbers({ kv }: NodeStores): Promise<number[]> {
  * True if a state from the disks has the history of the log. A history that was rolled back uses the same terms again, so
  * the time of the state must also be that of a recent command.
  */
-async function hasSameHistory({ index, term, timeMs }: AppliedRecord, log: LogSuffix): Promise<boolean> {
+export async function hasSameHistory({ index, term, timeMs }: AppliedRecord, log: LogSuffix): Promise<boolean> {
   if (index <= log.base.index) return index === log.base.index && term === (log.base.term ?? term)
   const entries = await log.read(Math.max(log.base.index + 1, index - comparedEntries), index)
   const times = entries.flatMap(({ type, payload }) => (type === 'command' && decodeCommand(payload).nowMs) || [])
@@ -136,11 +141,21 @@ export async function repairState(
   log: LogSuffix,
   damage: string,
 ): Promise<AppliedRecord | undefined> {
-  const { stores, report } = context
+  const { stores } = context
   const active = await currentState(stores).catch(() => undefined)
   if (active !== undefined) await stores.kv.probeLock?.(active)
   const found = await findState(context, log, active)
-  if (found === undefined) return undefined
+  return found && activateState(context, log, found, `damaged (${damage})`)
+}
+
+/** Sets all other states aside. `fault` says what the active one was. */
+export async function activateState(
+  { stores, report }: StateContext,
+  log: LogSuffix,
+  found: Found,
+  fault: string,
+): Promise<AppliedRecord | undefined> {
+  assert(found.applied.index >= log.base.index, 'the Raft log continues a state that replaces another')
   const numbers = await storeNumbers(stores)
   const name = found.name === scratchName ? storeName((numbers.at(-1) ?? 0) + 1) : found.name
   if (name !== found.name && (await stores.kv.rename?.(found.name, name)) !== true) return undefined
@@ -148,6 +163,6 @@ export async function repairState(
   for (const old of numbers.map(storeName)) if (old !== name) kept = await setAside(stores, old)
   await stores.files.remove(corruptionMarkFile)
   await (name === stateName ? stores.files.remove(pointerFile) : stores.files.write(pointerFile, utf8(name)))
-  report(`the state was damaged (${damage}), and is rebuilt from ${found.source}${kept}`)
+  report(`the state was ${fault}, and is rebuilt from ${found.source}${kept}`)
   return found.applied
 }

@@ -12,7 +12,7 @@ import { type Identity, logFormats, readIdentity, writeIdentity } from '../../me
 import { divergedFile, lossFile } from '../../meta/common/repair-files.ts'
 import { snapshotMarkOf } from '../../meta/journal/replay.ts'
 import { recoverMeta } from '../../meta/recovery/recover.ts'
-import { applyEntries, rebuildIdentity } from '../../meta/recovery/recover-damaged.ts'
+import { rebuildIdentity } from '../../meta/recovery/recover-damaged.ts'
 import { type NodeStores, openBackend } from '../../meta/wal/backend.ts'
 import { HardStateSlots } from '../../meta/wal/hard-state.ts'
 import type { LogBackend, RaftLog, RecoveredLog } from '../../meta/wal/types.ts'
@@ -22,10 +22,10 @@ import { findJournals } from '../journal/stored.ts'
 import { LogRemains } from './log-remains.ts'
 import { finishNewLog, type NewLog, planLog, replaceLog } from './repair-log.ts'
 import { inspectState, type LogSuffix, orDamage, repairState, type StateContext } from './repair-state.ts'
+import { applyCommitted, type CommittedLog } from './wrong-state.ts'
 
 /** A forgotten vote is one write ahead of what is known. That write can only have skipped the elections that it missed. */
 const skippedTerms = 4096
-const applyBytes = 1024 * 1024
 
 export interface RepairContext extends StateContext {
   /** The members of the cluster, as the machine last heard. */
@@ -104,17 +104,18 @@ async function stateFor(
 
 async function matchState(context: RepairContext, log: OpenLog, state: AppliedRecord | string): Promise<void> {
   const { store, recovered } = log
-  const { commit } = recovered
   const read: LogSuffix['read'] = (first, last) => store.read(first, last, Number.POSITIVE_INFINITY)
   const applied = await stateFor(context, { ...recovered, read }, state)
   if (typeof applied === 'string') throw new StoreError('DATA_LOST', applied)
+  const { members } = (recovered.configs.at(-1) ?? recovered.base.config).config
+  const isAlone = members.length === 1 && members[0]?.id === context.identity.node && recovered.installing === undefined
+  const committed: CommittedLog = { ...recovered, read, isAlone, readSome: (...range) => store.read(...range) }
   // The node checks its master key before it applies anything, so it cannot start from a state of any age.
-  if (applied.index >= commit) return
-  const applying = applyEntries(context.stores, (first) => store.read(first, commit, applyBytes))
-  if (applied !== state) return await applying
+  const applying = applyCommitted(context, committed, applied)
   // The older tables are verified only as they are read.
-  const damage = await orDamage(applying.then(() => undefined))
-  if (damage !== undefined) await matchState(context, log, damage)
+  const outcome = applied === state ? await orDamage(applying) : await applying
+  if (typeof outcome === 'string') await matchState(context, log, outcome)
+  else if (outcome !== undefined) throw outcome
 }
 
 function suffixOf(remains: LogRemains): LogSuffix {

@@ -1,5 +1,6 @@
 /** Keeps damaged stores and logs for inspection, within a bound. */
 
+import { assert } from '../../base/assert.ts'
 import type { NodeStores } from '../../meta/wal/backend.ts'
 
 /** Copies of the state, and as many of the log. */
@@ -12,7 +13,10 @@ export async function setAside(stores: NodeStores, name: string): Promise<string
   const copies = names.filter((one) => one.startsWith(kind) && /\.damaged-\d+$/.test(one))
   const numbersOf = (one: string): string => one.replace(`${kind}.`, `${kind}-0.`).replace(/\d+/g, (n) => n.padStart(9))
   copies.sort((a, b) => (numbersOf(a) < numbersOf(b) ? -1 : 1))
-  for (const copy of copies.slice(keptMax - 1)) await stores.kv.destroy(copy)
+  for (const copy of copies.slice(keptMax - 1)) {
+    assert(copy !== name && copy.includes('.damaged-'), `${copy} is deleted only if it was set aside before`)
+    await stores.kv.destroy(copy)
+  }
   const path = await stores.setAside?.(name)
   return path === undefined ? '' : `. The damaged files are in ${path}`
 }

@@ -10,6 +10,7 @@ import { logFormats, readIdentity } from '../../meta/common/identity.ts'
 import { applyToView } from '../../meta/journal/replay.ts'
 import { withStore } from '../../meta/recovery/restore.ts'
 import { corruptionMarkFile } from '../../meta/state/corruption-check.ts'
+import { stateFaultIn } from '../../meta/state/failure-note.ts'
 import { fillStore, imagePieces } from '../../meta/state/image.ts'
 import { currentState } from '../../meta/state/machine.ts'
 import { type NodeStores, openBackend } from '../../meta/wal/backend.ts'
@@ -120,7 +121,7 @@ export class OldDirectory {
   }
 
   /**
-   * Applies the entries that follow the state, committed or not, as a recovery does. False if the log does not reach the
+   * Applies the entries that follow the state, committed or not, as a recovery does, up to one that breaks an assertion. False if the log does not reach the
    * state or has another history. `isOwn`: the state is a copy of this directory's.
    */
   async replayLog(kv: Kv, isOwn: boolean): Promise<boolean> {
@@ -131,12 +132,26 @@ export class OldDirectory {
     if (last === undefined ? !isOwn || (chain[0]?.term ?? 0) < term : last.term !== term) return false
     if (!isOwn && !hasSameHistory(kv, before)) return false
     for (let at = before.length; at < chain.length; at += groupEntries) {
-      const view = new StateView(kv, readApplied(kv))
-      applyToView(view, chain.slice(at, at + groupEntries))
-      await kv.batch(view.finish(), { sync: true })
+      const group = chain.slice(at, at + groupEntries)
+      if (await applyAll(kv, group)) continue
+      // No client had a reply to that entry from this member, or to a later one.
+      for (const entry of group) if (!(await applyAll(kv, [entry]))) return true
     }
     return true
   }
+}
+
+/** False, and changes nothing, if an entry breaks an assertion. */
+async function applyAll(kv: Kv, entries: readonly Entry[]): Promise<boolean> {
+  const view = new StateView(kv, readApplied(kv))
+  try {
+    applyToView(view, entries)
+  } catch (error) {
+    if (stateFaultIn(error) === undefined) throw error
+    return false
+  }
+  await kv.batch(view.finish(), { sync: true })
+  return true
 }
 
 /** A history that was rolled back uses its terms again, but neither its leaderships nor the times of its commands. */

@@ -4,6 +4,7 @@
  * Invariants: the new directory gets its name only when it is complete. The old one is moved aside, never deleted.
  */
 
+import { assert } from '../../base/assert.ts'
 import { StoreError } from '../../model/errors.ts'
 import { restoreCommand } from '../../model/history/restore-commands.ts'
 import type { DataDirectory } from '../directories.ts'
@@ -58,6 +59,8 @@ export function forgottenAt(incarnation: number): Partial<SavedState['current']>
 }
 
 async function replaceDirectory(data: DataDirectory): Promise<string | undefined> {
+  const restored = await metaIdentity(data, stagingName)
+  assert(restored?.ready === true, 'a meta directory is replaced only by a restore that is complete')
   const aside = (await data.isEmpty(metaName)) ? undefined : await moveMetaAside(data, 'before-restore')
   await data.rename(stagingName, metaName)
   return aside

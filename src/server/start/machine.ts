@@ -129,6 +129,20 @@ export class Machine {
     this.#followBackups()
   }
 
+  /** Restarts the meta node, whose start rebuilds a state that was found wrong. Resolves when it is started. */
+  restartMember(): Promise<void> {
+    const { member, enrollment } = this.#parts
+    const restart = async (): Promise<void> => {
+      await member.restart()
+      enrollment.refreshSoon()
+      this.#publish()
+    }
+    return new Promise((resolve) => {
+      if (this.#stopping.signal.aborted) resolve()
+      this.#spawn(() => restart().finally(resolve))
+    })
+  }
+
   #atMost(limitMs: number, work: Promise<unknown>): Promise<unknown> {
     return withTimeout(this.#parts.env.clock, limitMs, work, () => undefined)
   }
@@ -148,7 +162,8 @@ export class Machine {
     if (restarts) return isMeta ? this.#followMember() : undefined
     // If the cluster refuses the whole machine, `follow` is about to say why and what to do.
     if (['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(reason)) await this.#sleep(verdictMs)
-    throw new StoreError('UNAVAILABLE', message, { outcome: 'definite' })
+    const advice = isMeta && reason === 'INTERNAL' ? '. Start the server again: it then checks its metadata' : ''
+    throw new StoreError('UNAVAILABLE', message + advice, { outcome: 'definite' })
   }
 
   /** A task that rejects stops the machine. */

@@ -85,6 +85,7 @@ export interface Membership {
 export interface Member {
   readonly lostId: string | undefined
   follow(assignment: Assignment): Promise<void>
+  restart(): Promise<void>
 }
 
 export interface Backups {

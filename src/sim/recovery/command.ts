@@ -111,7 +111,8 @@ export class ServerCommand {
     }
     for (const warning of [...state.warnings, ...plan.warnings]) say(warning)
     const options = { host, port: firstPort, listenHost: host, s3Names: [], join, storageIds: [...plan.nodes.keys()] }
-    const machine = new Machine(this.#partsOf(ports, enrollment, plan), { ...settings, ...options })
+    const parts = this.#partsOf(ports, enrollment, plan, () => machine.restartMember())
+    const machine: Machine = new Machine(parts, { ...settings, ...options })
     const rejoin = async ([address = '']: readonly string[]): Promise<void> => void (await joinCluster(ports, address))
     try {
       return await new RestoreFollower({ env: ports.security, data, state, enrollment, say, rejoin }).run(
@@ -125,12 +126,17 @@ export class ServerCommand {
     }
   }
 
-  #partsOf(ports: ServerPorts, enrollment: Enrollment, plan: DiskPlan): MachineParts {
+  #partsOf(
+    ports: ServerPorts,
+    enrollment: Enrollment,
+    plan: DiskPlan,
+    restartMember: () => Promise<void>,
+  ): MachineParts {
     const { env, data, supervisor } = ports
     const { say } = this.#place
     const member = new Member(data, supervisor, say, async () => ports.backupDisks)
     const alerter = this.#alerter
-    const [backups, releases] = [memberBackups(ports), machineReleases(ports, this.#place)]
+    const [backups, releases] = [memberBackups(ports, restartMember), machineReleases(ports, this.#place)]
     supervisor.beforeRestart = () => member.settled()
     return {
       env,
@@ -178,7 +184,10 @@ function machineReleases({ env, supervisor }: ServerPorts, place: LaunchedPlace)
   })
 }
 
-function memberBackups({ env, data, disks, place, context }: ServerPorts): MemberBackups {
+function memberBackups(
+  { env, data, disks, place, context }: ServerPorts,
+  restartMember: () => Promise<void>,
+): MemberBackups {
   return new MemberBackups(async ({ memberId, assignment }, options, signal) => {
     const store = createClient(env, { meta: memberAddresses(assignment), sessions: false })
     const member = { net: env.net, address: addressOf(place.host, firstPort), clusterId: assignment.clusterId }
@@ -189,7 +198,7 @@ function memberBackups({ env, data, disks, place, context }: ServerPorts): Membe
     const running =
       memberId === undefined
         ? reportOldFiles(env, { ...former, withClient: (use) => use(store) }, signal)
-        : runKeeper(env, { ...options, ...own }, signal)
+        : runKeeper(env, { ...options, ...own, check: { memberId, restartMember } }, signal)
     await closeAfter(store, running)
   })
 }

@@ -25,6 +25,8 @@ export interface RecoveryContext extends Pick<SimContext, 'world' | 'net' | 'ran
   readonly backupMs: number
   /** The length at which a Raft log is compacted. */
   readonly compactEntries: number
+  /** A fault has put a wrong record into a state. Otherwise no assertion may break, and no check may find a difference. */
+  readonly hasWrongRecord?: boolean
   /** Adds a step to the trace, and to the plan that the run prints. */
   tell(step: string): void
   /** A new client, which knows every machine. */

@@ -1,6 +1,6 @@
 /**
- * One or three machines run the code of `holdfast server` through rollbacks, lost directories and damaged files, while an
- * operator follows its advice (docs/RULES.md, history rules).
+ * One or three machines run the code of `holdfast server` through rollbacks, lost directories, damaged files and wrong
+ * records, while an operator follows its advice (docs/RULES.md, history rules).
  *
  * No step may make a recoverable object unrecoverable (oracle.ts). After each incident, every such object must read.
  * The exception is a cluster in which users have written to two histories: there, deletes must be held.
@@ -12,13 +12,15 @@ import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import type { SimOptions } from '../cluster/outcome.ts'
 import { bystander, type RunSummary, SimRun } from '../cluster/run.ts'
+import { Seeded } from '../world/seed.ts'
 import { SimNet } from '../world/net.ts'
-import { bucket, type RecoveryContext } from './context.ts'
+import { bucket, closeAfter, type RecoveryContext } from './context.ts'
 import { type FaultKind, faultKinds, Faults } from './faults.ts'
 import { Operator } from './operator.ts'
 import { describeObjects, Oracle } from './oracle.ts'
 import { endings, SimServer } from './server.ts'
 import { tryCall, User } from './user.ts'
+import { hasWrongRecord, writeWrongRecord } from './wrong-record.ts'
 
 const netFaults = { delayMinMs: 0.2, delayMeanMs: 1, lossRate: 0, duplicateRate: 0 }
 /** The journal and the mark may lack what was acknowledged within this time of a crash. */
@@ -46,6 +48,7 @@ export class RecoveryScenario extends SimRun implements RecoveryContext {
   readonly #operator: Operator = new Operator(this, this.#oracle, this.#user)
   readonly #faults: Faults = new Faults(this, this.#servers)
   readonly #plan = [`servers with ${this.#servers.map(({ disks }) => disks.length).join('+')} disks`]
+  hasWrongRecord = false
   #hasTwoHistories = false
   #isFirstIncident = true
 
@@ -70,6 +73,8 @@ export class RecoveryScenario extends SimRun implements RecoveryContext {
 
   protected async steps(): Promise<void> {
     await this.during('create the cluster', recoveryMs, () => this.#create())
+    const wrong = new Seeded(this.options.seed).fork('wrong record')
+    if (wrong.chance(0.25)) await this.during('a wrong record', 4 * recoveryMs, () => this.#wrongRecord(wrong))
     for (let left = this.#dice.pick([1, 2]); left > 0 && !this.#hasTwoHistories; left--) {
       await this.during('an incident', 4 * recoveryMs, () =>
         this.#incident(this.#dice.pick([...faultKinds, 'damage', 'rollback'])),
@@ -87,6 +92,31 @@ export class RecoveryScenario extends SimRun implements RecoveryContext {
     }
     await tryCall(this, (store) => store.buckets.create(bucket))
     await this.#recoverAll()
+  }
+
+  /** The servers must find and replace the state by themselves. With rare backups, only an assertion shows it in time. */
+  async #wrongRecord(dice: Seeded): Promise<void> {
+    const field = this.backupMs < recoveryMs && dice.chance(0.7) ? 'time' : 'manifest'
+    const store = this.connect()
+    await closeAfter(store, this.#user.write(store))
+    await this.sleep(windowMs)
+    const key = dice.pick([...this.#oracle.objects.keys()])
+    const victims = dice.shuffle(this.#servers).slice(dice.below(this.#servers.length))
+    await Promise.all(victims.map((server) => server.end(dice.pick(endings))))
+    this.hasWrongRecord = true
+    for (const { name, data } of victims)
+      if (writeWrongRecord(data.at('meta'), key, field)) this.tell(`wrong ${field} of ${key} on ${name}`)
+    // A read of the object on a wrong leader would fail.
+    if (field === 'manifest') this.#oracle.objects.delete(key)
+    await this.#recoverAll()
+    if (field === 'manifest') await tryCall(this, (store) => store.remove(bucket, [{ key }]))
+    for (let leftMs = recoveryMs; victims.some(({ data }) => hasWrongRecord(data.at('meta'))); leftMs -= windowMs) {
+      if (leftMs < 0) throw new Error('a wrong record has stayed in a state')
+      await this.sleep(windowMs)
+    }
+    await this.#watch('after a wrong record', shortWatchMs)
+    if (this.#operator.commands > 0) throw new Error('a wrong record needed a command of the operator')
+    this.hasWrongRecord = false
   }
 
   async #incident(kind: FaultKind): Promise<void> {

@@ -1,9 +1,10 @@
 /** The processes of one start of a server: the real meta and storage nodes, under a model of their supervisor. */
 
+import { brokenAssertionIn } from '../../base/assert.ts'
 import { createMetaNode, type MetaNode } from '../../meta/meta.ts'
 import { addressOf } from '../../model/address.ts'
 import { type Assignment, memberAddresses, storagePortOffset } from '../../model/enrollment/machines.ts'
-import { isStoreError } from '../../model/errors.ts'
+import { asStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { BackupDisk } from '../../server/backups/disk.ts'
 import type { MetaProcess } from '../../server/member/member.ts'
@@ -15,6 +16,7 @@ import { masterKeyOnly, metaConfig } from '../cluster/meta-config.ts'
 import { bystander } from '../cluster/run.ts'
 import type { SimProcess } from '../world/clock.ts'
 import type { SimDataDirectory } from '../world/directories.ts'
+import type { LoggedEvent } from '../world/sinks.ts'
 import { firstPort, type RecoveryContext, timers } from './context.ts'
 import type { ServerDisk } from './disk.ts'
 import { enrollmentDriver, withEnrollmentTls } from './pki.ts'
@@ -63,7 +65,9 @@ export class SimSupervisor implements MetaProcess {
   /** Damage explains many logged errors. The oracle judges the outcome. */
   #envOf(host: SimProcess): Env {
     this.#hosts.push(host)
-    return { ...this.#context.env(host, () => true), crypto: this.#context.crypto }
+    const isExcused = ({ event }: LoggedEvent): boolean =>
+      event !== 'the metadata is wrong' || this.#context.hasWrongRecord === true
+    return { ...this.#context.env(host, isExcused), crypto: this.#context.crypto }
   }
 
   #kill(host: SimProcess): void {
@@ -95,8 +99,9 @@ export class SimSupervisor implements MetaProcess {
     launch(child, this.#envOf(child.host), exit).catch(exit)
   }
 
-  async #restart(name: string, child: Child, launch: Launch, error: unknown): Promise<void> {
-    if (!isStoreError(error) || error.code === 'INTERNAL') throw error
+  async #restart(name: string, child: Child, launch: Launch, thrown: unknown): Promise<void> {
+    const error = asStoreError(thrown, 'run the node')
+    if (error.code === 'INTERNAL' && !(this.#context.hasWrongRecord && brokenAssertionIn(thrown))) throw thrown
     const message = `node ${name} ended (${error.code}): ${error.message}`
     this.#place.say(message)
     await this.#end(child)

@@ -12,7 +12,8 @@ import { offlineProcess, SimDataDirectory, SimDirectory } from '../../../src/sim
 import { SimDevice } from '../../../src/sim/world/disk.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
 import { simEntropy, simHasher, simLog } from '../../../src/sim/world/sinks.ts'
-import { ignore, living } from '../../sim/living.ts'
+import { TaskRegistry } from '../../../src/telemetry/task-registry.ts'
+import { living } from '../../sim/living.ts'
 import { bucket, StripeCluster, type StripeClusterOptions } from '../../support/stripes.ts'
 
 const times = { writeMs: 1, syncMs: 5, stallRate: 0, stallMs: 0 }
@@ -28,6 +29,12 @@ export class JournalMachine {
   /** While this is false, no journal reaches the meta node. */
   hasFeed = true
   large: KeeperOptions['large']
+  /** Each backup is checked against the one before it. */
+  isChecked = false
+  restartsMember = true
+  /** The events in the server's log. */
+  readonly logged: string[] = []
+  readonly tasks: TaskRegistry
   readonly #env
   #stop = new AbortController()
   #running = Promise.resolve()
@@ -35,8 +42,9 @@ export class JournalMachine {
   constructor(cluster: StripeCluster, disks: number) {
     const { world, net } = cluster
     const [host, random] = [living('server'), new Seeded(7)]
-    const [clock, log] = [simClock(world, host), simLog(world, host.id, ignore)]
-    this.#env = { clock, log, entropy: simEntropy(random), hasher: simHasher, net: net.client(host) }
+    const [clock, log] = [simClock(world, host), simLog(world, host.id, ({ event }) => void this.logged.push(event))]
+    this.tasks = new TaskRegistry(clock)
+    this.#env = { clock, log, tasks: this.tasks, entropy: simEntropy(random), hasher: simHasher, net: net.client(host) }
     this.cluster = cluster
     this.disks = Array.from(
       { length: disks },
@@ -62,10 +70,12 @@ export class JournalMachine {
     }
     const member = { net, address: this.meta.address, clusterId }
     const places = { data: this.data.port(this.#env.entropy), disks: this.disks.map((disk) => disk.diskPort()) }
+    const restartMember = (): Promise<void> => this.#restartMember()
+    const check = this.isChecked ? { memberId: this.meta.host.id, restartMember } : undefined
     this.#stop = new AbortController()
     await new Promise<void>((onReady) => {
       const options = { store, machine: 'one', member, intervalMs: this.intervalMs, onReady, ...places }
-      this.#running = runKeeper(this.#env, { ...options, large: this.large }, this.#stop.signal)
+      this.#running = runKeeper(this.#env, { ...options, check, large: this.large }, this.#stop.signal)
     })
   }
 
@@ -76,10 +86,23 @@ export class JournalMachine {
     this.data.crash()
   }
 
-  async start(): Promise<void> {
+  async #restartMember(): Promise<void> {
+    if (!this.restartsMember) return
+    this.meta.crash()
+    this.data.crash()
+    assert.equal(await this.prepare(), undefined)
+    this.meta.start()
+  }
+
+  /** Resolves to the message with which the start is refused. */
+  prepare(): Promise<string | undefined> {
     const assignment = { member: { id: this.meta.host.id, state: 'member' }, members: [] } as const
     const places = { data: this.data.port(this.#env.entropy), disks: this.#backupDisks(this.disks) }
-    assert.equal(await prepareMetadata({ ...places, assignment, say: (line) => this.said.push(line) }), undefined)
+    return prepareMetadata({ ...places, assignment, say: (line) => this.said.push(line) })
+  }
+
+  async start(): Promise<void> {
+    assert.equal(await this.prepare(), undefined)
     this.meta.start()
     await this.cluster.ready()
     await this.keep()

@@ -41,7 +41,7 @@ async function stepsOf(pause: () => Promise<void>, own: object = {}): Promise<st
       move: nothing,
       follow: nothing,
     },
-    member: { lostId: undefined, follow: step('meta') },
+    member: { lostId: undefined, restart: async () => {}, follow: step('meta') },
     checkIncarnation: nothing,
     backups: {
       follow: step('backups'),

@@ -1,0 +1,296 @@
+/**
+ * Finds a wrong record that breaks no assertion (docs/RULES.md, state check rules 3 to 5). The last good backup and the
+ * journal must give the next backup. A member also compares its state with the others once, because the fault may be older
+ * than its backups.
+ *
+ * Invariants: a check that cannot run reports no wrong state. The running state is never changed: the meta node is restarted,
+ * and its start rebuilds the state.
+ */
+
+import { Backoff } from '../../base/backoff.ts'
+import { utf8 } from '../../base/bytes.ts'
+import { divergedFile } from '../../meta/common/repair-files.ts'
+import { stateFaultIn } from '../../meta/state/failure-note.ts'
+import type { NodeStores } from '../../meta/wal/backend.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import { type Task, taskOf } from '../../ports/tasks.ts'
+import type { Admin } from '../../sdk/api/admin-types.ts'
+import { sleep } from '../../sdk/call/scope.ts'
+import type { DiskEnv } from '../backups/disk-io.ts'
+import { BackupDisk, type StoredBackup } from '../backups/disk.ts'
+import type { BackupStart, Standings } from '../backups/standing.ts'
+import type { DataDirectory, DiskDirectory } from '../directories.ts'
+import { findJournals, type StoredJournal } from '../journal/stored.ts'
+import { metaIdentity, metaName } from '../member/meta-directory.ts'
+import { describeDifferences, type Differences, mayReplace } from './compare.ts'
+import { compareWithPeer } from './peers.ts'
+import { isReached, judgeByPeers, planCheck } from './plan.ts'
+import { type CheckRecord, readCheck, writeCheck } from './record.ts'
+import { piecesOf } from './replay.ts'
+import { checkStoreName, ScratchState } from './scratch-state.ts'
+
+/** A wrong state is reported this often, so that the task counts as failing. */
+const reportMs = 10_000
+const retry = { firstMs: 1000, maxMs: 3_600_000 }
+/** The other member waits 30 s for its reader. */
+const journalWait = { ms: 500, count: 40 }
+/** A rebuild from a larger backup takes many minutes. If the cluster needs this member, that waits for the next start. */
+const restartBytesMax = 1024 ** 3
+
+export interface CheckOptions {
+  readonly admin: Pick<Admin, 'status' | 'backup'>
+  readonly clusterId: string
+  readonly memberId: string
+  readonly data: DataDirectory
+  readonly disks: readonly DiskDirectory[]
+  /** Stops the meta node, checks its directory and starts it. */
+  readonly restartMember: () => Promise<void>
+  /** The newest backup holds a wrong state that has been replaced. */
+  readonly onNeedsBackup: () => void
+  /** An older backup may now be pruned. */
+  readonly onChecked: () => void
+}
+
+type CheckEnv = DiskEnv & Pick<Env, 'entropy' | 'log'>
+type KnownBackup = Standings['backups'][number]
+
+interface Outcome {
+  readonly change: Partial<CheckRecord>
+  /** What the restart of the meta node is to do. */
+  readonly cure?: 'rebuild' | 'replace' | undefined
+}
+
+export class StateChecker {
+  readonly #env: CheckEnv
+  readonly #options: CheckOptions
+  readonly #signal: AbortSignal
+  readonly #stores: NodeStores
+  readonly #disks: readonly BackupDisk[]
+  readonly #task: Task
+  #standings: Standings | undefined
+  #wake = new AbortController()
+  #inUse: readonly StoredBackup[] = []
+  #restart: { readonly cure: Outcome['cure']; readonly bytes: number } | undefined
+  /** A rebuild that has not helped is not repeated. */
+  #rebuiltIndex: number | undefined
+  #askedIndex = 0
+
+  constructor(env: CheckEnv, options: CheckOptions, signal: AbortSignal) {
+    this.#env = env
+    this.#options = options
+    this.#signal = signal
+    this.#stores = options.data.metaStores(metaName)
+    this.#disks = options.disks.map((directory) => new BackupDisk({ ...env, signal }, directory))
+    this.#task = taskOf(env, 'check the metadata')
+  }
+
+  /** The indexes of the backups that pruning must keep, and whether the state is known to be wrong. */
+  async needs(standings: Standings): Promise<{ readonly indexes: readonly number[]; readonly isWrong: boolean }> {
+    const record = await this.#record().catch(() => undefined)
+    const base = record && planCheck(record, contained(standings.backups), journalsIn(standings)).base
+    const indexes = [...this.#inUse, ...(base === undefined ? [] : [base])].map(({ index }) => index)
+    return { indexes, isWrong: Boolean(record?.problem) }
+  }
+
+  /** Call it after each round of backups. */
+  offer(standings: Standings): void {
+    this.#standings = standings
+    this.wake()
+  }
+
+  wake(): void {
+    this.#wake.abort()
+  }
+
+  /** Resolves at a stop. Never rejects. */
+  async run(): Promise<void> {
+    const { clock, entropy, log } = this.#env
+    const backoff = new Backoff(retry)
+    let dueMs = 0
+    this.#signal.addEventListener('abort', () => this.wake(), { once: true })
+    await this.#removeLeftover().catch(() => undefined)
+    while (!this.#signal.aborted) {
+      this.#wake = new AbortController()
+      let waitMs = Math.max(0, dueMs - clock.monotonicMs())
+      try {
+        if (waitMs === 0) waitMs = await this.#step()
+        if (waitMs === retry.maxMs) backoff.reset()
+      } catch (error) {
+        const { code, message } = asStoreError(error, 'check the metadata')
+        if (!this.#signal.aborted)
+          log[code === 'NO_SPACE' ? 'warn' : 'info']('metadata check put off', { reason: message })
+        waitMs = backoff.next(entropy.unit())
+        dueMs = clock.monotonicMs() + waitMs
+      }
+      const problem = (await this.#record().catch(() => undefined))?.problem
+      if (problem) this.#task.failed(new StoreError('CORRUPT', problem))
+      else this.#task.succeeded()
+      if (this.#signal.aborted) break
+      await sleep(clock, problem ? Math.min(waitMs, reportMs) : waitMs, this.#wake.signal).catch(() => undefined)
+    }
+    this.#task.close()
+  }
+
+  async #removeLeftover(): Promise<void> {
+    if ((await this.#stores.kv.list?.())?.includes(checkStoreName)) await this.#stores.kv.destroy(checkStoreName)
+  }
+
+  /** Undefined unless the meta directory is that of the member. Nothing may be written into another one. */
+  async #record(): Promise<CheckRecord | undefined> {
+    const identity = await metaIdentity(this.#options.data)
+    return identity?.node === this.#options.memberId ? readCheck(this.#stores.files, identity) : undefined
+  }
+
+  /** The journals of the leader's history, as they are now. */
+  async #journals(): Promise<StoredJournal[]> {
+    const ids = this.#standings === undefined ? [] : journalsIn(this.#standings).map(({ id }) => id)
+    return (await findJournals(this.#disks, this.#options.clusterId)).filter(({ id }) => ids.includes(id))
+  }
+
+  /** Resolves to the time until the next step. */
+  async #step(): Promise<number> {
+    const record = await this.#record()
+    if (record === undefined || this.#standings === undefined) return retry.maxMs
+    if (this.#restart !== undefined) return this.#cure(record, this.#restart)
+    const backups = contained(this.#standings.backups)
+    const [newest] = backups
+    const isReplaced = record.problem === '' && newest?.incarnation === record.clusterIncarnation
+    if (isReplaced && newest.index <= record.wrongIndex && this.#askedIndex < record.wrongIndex) {
+      this.#askedIndex = record.wrongIndex
+      this.#options.onNeedsBackup()
+    }
+    const planned = planCheck(record, backups, journalsIn(this.#standings))
+    if (planned.base === undefined || planned.target === undefined) return retry.maxMs
+    const journals = await this.#journals()
+    if (!isReached(planned.target, journals)) throw new StoreError('UNAVAILABLE', 'the journal is behind the backup')
+    await this.#checkAndRecord(record, planned.base, planned.target, journals)
+    return 0
+  }
+
+  async #checkAndRecord(
+    record: CheckRecord,
+    base: KnownBackup,
+    target: KnownBackup,
+    journals: readonly StoredJournal[],
+  ): Promise<void> {
+    const { clock, log } = this.#env
+    const options = { clock, stores: this.#stores, signal: this.#signal, onProgress: () => this.#task.progressed() }
+    this.#inUse = [base, target]
+    const { change, cure } = await ScratchState.with(options, this.#own(base), (state) =>
+      this.#check(state, record, { base, target, journals }),
+    )
+      .catch((error: unknown) => this.#withoutVerdict(error, base))
+      .finally(() => (this.#inUse = []))
+    // A start of the meta node may have replaced the state meanwhile.
+    if (JSON.stringify(await this.#record()) !== JSON.stringify(record)) return
+    await writeCheck(this.#stores.files, { ...record, ...change })
+    if (change.problem) log.error('the metadata is wrong', { reason: change.problem })
+    if (cure !== undefined) this.#restart = { cure, bytes: target.bytes }
+    if (change.goodIndex === target.index) log.info('metadata backup checked', { file: target.file })
+    this.#options.onChecked()
+  }
+
+  /** A hung disk blocks one request of each user, so the check does not share the keeper's. */
+  #own(backup: StoredBackup): StoredBackup {
+    return { ...backup, disk: this.#disks.find(({ path }) => path === backup.disk.path) ?? backup.disk }
+  }
+
+  /** A damaged file, or a backup that the journal's entries do not fit, says nothing about the state. A later backup takes its place. */
+  #withoutVerdict(error: unknown, base: StoredBackup): Outcome {
+    const { code, message } = asStoreError(error, 'replay the journal')
+    if (code !== 'CORRUPT' && stateFaultIn(error) === undefined) throw error
+    this.#env.log.warn('metadata backup not checked', { file: base.file, reason: message })
+    return { change: { goodIndex: base.index + 1, isCompared: false } }
+  }
+
+  async #check(
+    state: ScratchState,
+    record: CheckRecord,
+    { base, target, journals }: { base: KnownBackup; target: KnownBackup; journals: readonly StoredJournal[] },
+  ): Promise<Outcome> {
+    if (!(await state.advance(journals, { index: target.index, digest: target.digest ?? 0 })))
+      throw new StoreError('CORRUPT', `no intact journal leads to ${target.file}`)
+    const differences = await state.compare(piecesOf(this.#own(target), state.pause))
+    const { meta } = await this.#options.admin.status({ signal: this.#signal })
+    const { memberId } = this.#options
+    if (differences.count > 0) {
+      const mayRebuild = mayReplace(differences, meta.length === 1) && this.#rebuiltIndex !== base.index
+      const problem = `the state of meta node ${memberId} differs from its backup and journal in ${describeDifferences(differences)}`
+      return {
+        change: { goodIndex: base.index, wrongIndex: target.index, problem },
+        cure: mayRebuild ? 'rebuild' : undefined,
+      }
+    }
+    // Two backups of a wrong state agree with each other.
+    if (record.problem !== '' && base.index !== record.goodIndex) return { change: { wrongIndex: target.index } }
+    const passed = { goodIndex: target.index, problem: '', wantsRebuild: false }
+    const peers = meta.filter(({ id, role }) => id !== memberId && ['leader', 'follower'].includes(role))
+    const hasAll = peers.length === meta.length - 1 && meta.every(({ reachable }) => reachable)
+    if (record.isCompared && base.index === record.goodIndex) return { change: passed }
+    const found = hasAll ? await this.#compareWith(peers, state, base.disk) : undefined
+    if (found === undefined) return { change: { ...passed, isCompared: false, problem: record.problem } }
+    const verdict = judgeByPeers(found)
+    if (verdict === 'confirmed') return { change: { ...passed, isCompared: true } }
+    const details = found.map((one, at) => `${peers[at]?.id} in ${one.count}`).join(' and from ')
+    const problem = `the state of meta node ${memberId} differs from that of ${details} of its records`
+    return { change: { ...passed, isCompared: false, problem }, cure: verdict === 'outvoted' ? 'replace' : undefined }
+  }
+
+  /** Undefined if a member or the journal fails. The next check then tries again. */
+  async #compareWith(
+    peers: readonly { readonly id: string; readonly address: string }[],
+    state: ScratchState,
+    { sumInto }: BackupDisk,
+  ): Promise<Differences[] | undefined> {
+    const signal = this.#signal
+    const advance = async (start: Pick<BackupStart, 'index' | 'digest'>): Promise<void> => {
+      for (let left = journalWait.count; !(await state.advance(await this.#journals(), start)); left--) {
+        if (left === 0) throw new StoreError('UNAVAILABLE', `the journal has not reached entry ${start.index}`)
+        await sleep(this.#env.clock, journalWait.ms, signal)
+      }
+    }
+    const found: Differences[] = []
+    try {
+      for (const peer of peers) {
+        // The long part of the replay comes before the other member opens its image.
+        await state.advance(await this.#journals(), { index: Number.MAX_SAFE_INTEGER, digest: 0 })
+        const { admin } = this.#options
+        found.push(await compareWithPeer({ admin, peer, state, sumInto, signal, advance }))
+      }
+      return found
+    } catch (error) {
+      if (signal.aborted) throw error
+      this.#env.log.info('metadata not compared', { reason: asStoreError(error, 'compare the members').message })
+      return undefined
+    }
+  }
+
+  /** Waits until the cluster has all its other members. */
+  async #cure(record: CheckRecord, { cure, bytes }: { cure: Outcome['cure']; bytes: number }): Promise<number> {
+    const { admin, restartMember } = this.#options
+    const { meta } = await admin.status({ signal: this.#signal })
+    if (record.problem !== '' && !meta.every(({ reachable }) => reachable)) return reportMs
+    this.#restart = undefined
+    if (record.problem === '') return 0
+    const { files } = this.#stores
+    if (cure === 'replace') await files.write(divergedFile, utf8(String(record.clusterIncarnation)))
+    else {
+      const isPutOff = meta.length < 3 && bytes > restartBytesMax
+      const advice = isPutOff ? '. The next start of this server rebuilds it, so restart it when you can' : ''
+      this.#rebuiltIndex = record.goodIndex
+      await writeCheck(files, { ...record, problem: record.problem + advice, wantsRebuild: true })
+      if (isPutOff) return 0
+    }
+    await restartMember()
+    return 0
+  }
+}
+
+function contained(backups: Standings['backups']): KnownBackup[] {
+  return backups.filter(({ standing }) => standing === 'contained')
+}
+
+function journalsIn({ journals }: Standings): StoredJournal[] {
+  return journals.flatMap(({ journal, standing }) => (standing === 'contained' ? [journal] : []))
+}

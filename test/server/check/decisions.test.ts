@@ -1,0 +1,99 @@
+/** The comparison of two images, and the pure decisions of the check of a state. */
+
+import { expect } from 'chai'
+import { concatBytes, putU32, utf8 } from '../../../src/base/bytes.ts'
+import { chooseStep } from '../../../src/server/backups/choice.ts'
+import { compareImages, mayReplace } from '../../../src/server/check/compare.ts'
+import { judgeByPeers, planCheck } from '../../../src/server/check/plan.ts'
+import { Seeded } from '../../../src/sim/world/seed.ts'
+
+async function* piecesOf(records: ReadonlyMap<string, string>, perPiece: number): AsyncGenerator<Uint8Array> {
+  const packed = [...records.keys()].sort().map((key) => {
+    const head = new Uint8Array(8)
+    putU32(head, 0, key.length)
+    putU32(head, 4, records.get(key)!.length)
+    return concatBytes([head, utf8(key), utf8(records.get(key)!)])
+  })
+  for (let at = 0; at < packed.length; at += perPiece) yield concatBytes(packed.slice(at, at + perPiece))
+}
+
+describe('the comparison of two images', () => {
+  it('counts each changed, missing and surplus record, however the pieces are cut', async () => {
+    for (let seed = 1; seed <= 300; seed++) {
+      const random = new Seeded(seed)
+      const left = new Map(Array.from({ length: random.below(12) }, () => [`k${random.below(20)}`, 'same']))
+      const right = new Map(left)
+      for (let changes = random.below(4); changes > 0; changes--) {
+        const key = `k${random.below(20)}`
+        if (random.chance(0.5)) right.delete(key)
+        else right.set(key, 'else')
+      }
+      const expected = [...new Set([...left.keys(), ...right.keys()])].filter((key) => left.get(key) !== right.get(key))
+      const { count } = await compareImages(piecesOf(left, 2), piecesOf(right, 1 + random.below(3)), 0)
+      expect(count, `seed ${seed}`).to.equal(expected.length)
+    }
+  })
+})
+
+describe('the decisions of the check of a state', () => {
+  const record = { node: 'm1', clusterIncarnation: 1, goodIndex: 0, wrongIndex: 0 }
+  const backups = [40, 30, 20, 10].map((index) => ({ incarnation: 1, index, node: 'm1', bytes: 100 }))
+  const journal = (startIndex: number, index: number, bytes = 1) => ({
+    startIndex,
+    end: { incarnation: 1, index, digest: 0 },
+    files: [{ startIndex, bytes }],
+  })
+  const plan = (change: object, journals = [journal(5, 50)], stored = backups): unknown[] => {
+    const whole = { ...record, isCompared: true, problem: '', wantsRebuild: false, ...change }
+    const { base, target } = planCheck(whole, stored, journals)
+    return [base?.index, target?.index]
+  }
+
+  it('starts at the last good backup, or else at the oldest one', () => {
+    expect([plan({}), plan({ goodIndex: 30 }), plan({ goodIndex: 40 })]).to.eql([
+      [10, 40],
+      [30, 40],
+      [40, undefined],
+    ])
+  })
+
+  it('uses no backup of another member or of a replaced state', () => {
+    const mixed = backups.map((one) => (one.index % 30 === 10 ? { ...one, node: 'm2' } : one))
+    expect(plan({}, undefined, mixed)).to.eql([20, 30])
+    expect(plan({ goodIndex: 15, wrongIndex: 35 })).to.eql([40, undefined])
+  })
+
+  it('keeps no backup that a journal does not continue, or whose journal has grown too large', () => {
+    expect(plan({ goodIndex: 10 }, [journal(5, 22), journal(25, 50)])).to.eql([30, 40])
+    expect(plan({ goodIndex: 10 }, [journal(5, 26), journal(25, 50)])).to.eql([10, 40])
+    expect(plan({}, [])).to.eql([undefined, undefined])
+    expect(plan({}, [journal(5, 50, 2 ** 31)])).to.eql([undefined, undefined])
+  })
+
+  it('replaces a member only if a majority has one other state', () => {
+    const same = { count: 0, checksum: 0 }
+    const [one, other] = [7, 8].map((checksum) => ({ count: 1, checksum })) as [typeof same, typeof same]
+    const cases = [[], [same, one], [one, one], [one, other], [one], [one, one, same, other]]
+    expect(cases.map(judgeByPeers).join()).to.equal('confirmed,confirmed,outvoted,undecided,undecided,undecided')
+  })
+
+  it('takes a replay with other writes only on an only member, and only with all its objects', () => {
+    const found = { count: 1, first: '', checksum: 0, hasOtherWrites: true, hasOtherObjects: false }
+    expect(mayReplace(found, true)).to.equal(true)
+    expect(mayReplace(found, false)).to.equal(false)
+    expect(mayReplace({ ...found, hasOtherObjects: true }, true)).to.equal(false)
+  })
+
+  it('lets only a continued journal stand in for a backup that is due', () => {
+    const due = { hasBackup: true, isDue: true, needsFull: false, journal: 'continues' } as const
+    const changes = [
+      {},
+      { isDue: false },
+      { needsFull: true },
+      { journal: 'none' },
+      { isDue: false, journal: 'broken' },
+    ]
+    const steps = changes.map((change) => chooseStep({ ...due, ...(change as object) }))
+    expect(steps).to.eql(['renew', 'keep', 'take', 'take', 'take'])
+  })
+})

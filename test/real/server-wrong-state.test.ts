@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import { until } from '../support/processes.ts'
 import { putMore } from '../support/server/file-damage.ts'
 import { contentOf, expectStored, testMachines } from '../support/server/machines.ts'
-import { bringBackDeleted, revertObject, statesAside } from '../support/server/wrong-records.ts'
+import { backupsOf, bringBackDeleted, revertObject, statesAside } from '../support/server/wrong-records.ts'
 
 describe('real processes: holdfast server with a wrong record in its state', () => {
   const machine = testMachines()
@@ -21,10 +21,12 @@ describe('real processes: holdfast server with a wrong record in its state', () 
     await one.start()
     await one.s3('PUT', '/photos/key-1', contentOf('key-1')).catch(() => undefined)
     expect((await one.running.ended).stderr).to.match(/broken invariant: manifest.*Start the server again/)
+    const newest = backupsOf(one).at(-1)
     await one.start()
     expect(one.running.output()).to.include('the state was wrong in 1 record')
     await expectStored(one, 'photos', keys)
     expect(statesAside(one)).to.have.length(1)
+    await until('the new state has a backup', () => backupsOf(one).at(-1) !== newest)
   })
 
   it('finds an object whose delete was lost, and removes it while it runs', async () => {

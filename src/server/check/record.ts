@@ -12,7 +12,7 @@ const checkRecord = struct({
   clusterIncarnation: uint,
   /** The index of the newest backup that has passed. The next check starts there or later. */
   goodIndex: uint,
-  /** The backups after `goodIndex` and up to this index need no check: they have failed, or are from a replaced state. */
+  /** The backups after `goodIndex` and up to this index need no check: they have failed it, are damaged, or hold a replaced state. */
   wrongIndex: uint,
   /** The other members had the same state, at or before `goodIndex`. */
   isCompared: bool,

@@ -7,6 +7,7 @@
  * and its start rebuilds the state.
  */
 
+import { brokenAssertionIn } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
 import { utf8 } from '../../base/bytes.ts'
 import { divergedFile } from '../../meta/common/repair-files.ts'
@@ -23,6 +24,7 @@ import type { BackupStart, Standings } from '../backups/standing.ts'
 import type { DataDirectory, DiskDirectory } from '../directories.ts'
 import { findJournals, type StoredJournal } from '../journal/stored.ts'
 import { metaIdentity, metaName } from '../member/meta-directory.ts'
+import { orDamage } from '../metadata/repair-state.ts'
 import { describeDifferences, type Differences, mayReplace } from './compare.ts'
 import { compareWithPeer } from './peers.ts'
 import { isReached, judgeByPeers, planCheck } from './plan.ts'
@@ -46,7 +48,7 @@ export interface CheckOptions {
   readonly disks: readonly DiskDirectory[]
   /** Stops the meta node, checks its directory and starts it. */
   readonly restartMember: () => Promise<void>
-  /** The newest backup holds a wrong state that has been replaced. */
+  /** The newest backup is damaged, or holds a state that has been replaced. */
   readonly onNeedsBackup: () => void
   /** An older backup may now be pruned. */
   readonly onChecked: () => void
@@ -180,7 +182,7 @@ export class StateChecker {
     const { change, cure } = await ScratchState.with(options, this.#own(base), (state) =>
       this.#check(state, record, { base, target, journals }),
     )
-      .catch((error: unknown) => this.#withoutVerdict(error, base))
+      .catch((error: unknown) => this.#afterFailure(error, record, base, target))
       .finally(() => (this.#inUse = []))
     // A start of the meta node may have replaced the state meanwhile.
     if (JSON.stringify(await this.#record()) !== JSON.stringify(record)) return
@@ -196,12 +198,18 @@ export class StateChecker {
     return { ...backup, disk: this.#disks.find(({ path }) => path === backup.disk.path) ?? backup.disk }
   }
 
-  /** A damaged file, or a backup that the journal's entries do not fit, says nothing about the state. A later backup takes its place. */
-  #withoutVerdict(error: unknown, base: StoredBackup): Outcome {
+  /** A damaged file says nothing about the state, and a later backup takes its place. */
+  async #afterFailure(error: unknown, record: CheckRecord, base: StoredBackup, target: StoredBackup): Promise<Outcome> {
     const { code, message } = asStoreError(error, 'replay the journal')
+    if (brokenAssertionIn(error) !== undefined && base.index === record.goodIndex) {
+      const problem = `meta node ${record.node} has applied an entry that its last good backup rejects: ${message}`
+      return { change: { wrongIndex: target.index, problem } }
+    }
     if (code !== 'CORRUPT' && stateFaultIn(error) === undefined) throw error
-    this.#env.log.warn('metadata backup not checked', { file: base.file, reason: message })
-    return { change: { goodIndex: base.index + 1, isCompared: false } }
+    this.#env.log.warn('metadata backup not checked', { file: target.file, reason: message })
+    const { disk } = this.#own(target)
+    const isTargetDamaged = typeof (await orDamage(disk.verify(target))) === 'string'
+    return { change: isTargetDamaged ? { wrongIndex: target.index } : { goodIndex: base.index + 1, isCompared: false } }
   }
 
   async #check(

@@ -1,21 +1,17 @@
 /** Wrong records in the states of supervised servers, and in the directories that release 0.5.0 has written. */
 
-import { readdirSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { cliPath, until } from '../../support/processes.ts'
 import { release050 } from '../../support/released.ts'
 import { putMore } from '../../support/server/file-damage.ts'
 import { contentOf, expectStored, type TestMachine, testMachines } from '../../support/server/machines.ts'
-import { bringBackDeleted, revertObject, statesAside } from '../../support/server/wrong-records.ts'
+import { backupsOf, bringBackDeleted, revertObject, statesAside } from '../../support/server/wrong-records.ts'
 
 const photos = { HOLDFAST_BUCKETS: 'photos' }
+const shortLog = { HOLDFAST_SMALL_LIMITS: 'on' }
 const often = ['--backup-interval', '2s']
-
-const backupsOf = ({ disk }: TestMachine): string[] =>
-  readdirSync(join(disk, 'meta-backups'))
-    .filter((name) => name.endsWith('.hfb'))
-    .sort()
 
 function untilSaid(machine: TestMachine, text: string): Promise<unknown> {
   return until(`machine ${machine.name} says "${text}"`, () => machine.running.output().includes(text))
@@ -24,6 +20,14 @@ function untilSaid(machine: TestMachine, text: string): Promise<unknown> {
 async function untilNextBackup(machine: TestMachine): Promise<void> {
   const newest = backupsOf(machine).at(-1)
   await until('there is a new backup', () => backupsOf(machine).at(-1) !== newest)
+}
+
+/** A Raft log that begins at the first entry would need no backup. The machines must run with `shortLog`. */
+function compactLog(machine: TestMachine): Promise<void> {
+  return machine.withStore(async (store) => {
+    const metadata = { filler: 'x'.repeat(6000) }
+    for (let i = 0; i < 500; i++) await store.put('photos', 'filler', new Uint8Array(0), { metadata })
+  })
 }
 
 /** Resolves when the overwrite is committed and the server has ended on it. */
@@ -88,12 +92,9 @@ describe('a wrong state on one machine', () => {
 
   it('stops with advice if every backup holds the wrong record, and the advised restore works', async () => {
     const [one, keys] = [machine('hopeless'), [] as string[]]
-    await one.start(['--init', '--single'], { ...photos, HOLDFAST_SMALL_LIMITS: 'on' })
+    await one.start(['--init', '--single'], { ...photos, ...shortLog })
     await putMore(one, keys, 10)
-    // A Raft log that begins at the first entry would need no backup.
-    await one.withStore(async (store) => {
-      for (let i = 0; i < 1200; i++) await store.put('photos', 'filler', Buffer.from('x'))
-    })
+    await compactLog(one)
     await one.stop()
     await revertObject(one, 'key-1')
     rmSync(join(one.disk, 'meta-backups'), { recursive: true })
@@ -158,5 +159,30 @@ describe('a wrong state on three machines', () => {
     for (const one of all()) await untilSaid(one, 'the state was wrong in 1 record')
     await a.untilHealthy(3)
     await expectStored(a, 'photos', keys)
+  })
+
+  it('keeps every member if an entry fails on all their states and backups', async () => {
+    const [a] = all() as [TestMachine]
+    await stopAll()
+    await Promise.all(all().map((one) => one.start([], shortLog)))
+    await compactLog(a)
+    await stopAll()
+    for (const one of all()) {
+      await revertObject(one, 'key-3')
+      rmSync(join(one.disk, 'meta-backups'), { recursive: true })
+    }
+    const aside = all().map(statesAside)
+    await Promise.all(all().map((one) => one.start([])))
+    const put = a.s3('PUT', '/photos/key-3', contentOf('key-3')).catch(() => undefined)
+    const failed = (): TestMachine[] => all().filter(({ running }) => running.output().includes('cannot be used'))
+    // The last member may not learn that the entry is committed.
+    await until('a majority has failed', () => failed().length >= 2)
+    await Promise.all([stopAll(), put])
+    expect(all().map(statesAside)).to.eql(aside)
+    for (const one of all()) expect(one.running.output()).not.to.include('is no longer a member')
+    const restored = await a.launch(['--restore']).ended
+    expect(restored.code, restored.stderr).to.equal(0)
+    await a.start([])
+    expect((await a.withStore((store) => store.stat('photos', 'key-4'))).size).to.equal(contentOf('key-4').length)
   })
 })

@@ -41,3 +41,10 @@ export function bringBackDeleted(machine: TestMachine, like: string): Promise<vo
 export function statesAside(machine: TestMachine): string[] {
   return readdirSync(join(machine.dir, 'meta')).filter((name) => /^state.*\.damaged/.test(name))
 }
+
+/** Oldest first. */
+export function backupsOf({ disk }: TestMachine): string[] {
+  return readdirSync(join(disk, 'meta-backups'))
+    .filter((name) => name.endsWith('.hfb'))
+    .sort()
+}

@@ -8,6 +8,7 @@ import { marks } from './marks.ts'
 import { metaDamage } from './meta-damage.ts'
 import { restore } from './restore.ts'
 import { start } from './start.ts'
+import { wrongState } from './wrong-state.ts'
 
 export const recovery: readonly Mutant[] = [
   ...archive,
@@ -17,4 +18,5 @@ export const recovery: readonly Mutant[] = [
   ...metaDamage,
   ...restore,
   ...start,
+  ...wrongState,
 ]

@@ -1,4 +1,4 @@
-/** A wrong record in the state of `holdfast server --single`. test/long/metadata/wrong-state has the other layouts. */
+/** A wrong record in the state of `holdfast server --single`. test/long/meta-damage/wrong-state has the other layouts. */
 
 import { expect } from 'chai'
 import { until } from '../support/processes.ts'

@@ -4,9 +4,8 @@
  * ten seconds. After a failed disk write it exits with the reason; acknowledged entries are safe on the other nodes.
  */
 
-import { writeFileSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { smallLimitsVariable } from '../../config/environment.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import { filesystemId, hostName, machineId } from '../../drivers/system/machine-id.ts'
@@ -14,8 +13,7 @@ import { logInBackground } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { readLastAlive, removeLastAlive } from '../../meta/common/last-alive.ts'
 import { createMetaNode, type MetaNode } from '../../meta/meta.ts'
-import { failureFile } from '../../meta/state/failure-note.ts'
-import { metaStores } from './meta-stores.ts'
+import { metaStores, writeFailureNote } from './meta-stores.ts'
 import type { NodeEnv } from '../compose.ts'
 import { listenNode, stopNode } from './listen.ts'
 import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
@@ -77,7 +75,7 @@ function noteCrashes(node: MetaNode, directory: string): () => void {
   const note = (error: unknown): void => {
     try {
       const content = node.failureNoteOf(error)
-      if (content !== undefined) writeFileSync(join(directory, failureFile), content, { mode: 0o600 })
+      if (content !== undefined) writeFailureNote(directory, content)
     } catch {
       // The error that ends the process is the one to report.
     }

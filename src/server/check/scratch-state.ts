@@ -86,7 +86,8 @@ export class ScratchState {
       }
       return await use(state)
     } finally {
-      await kv.close().finally(() => stores.destroy(checkStoreName))
+      await kv.close()
+      await stores.destroy(checkStoreName)
     }
   }
 

@@ -137,9 +137,7 @@ class Rebuild {
     const neededBytes = 2 * Math.max(...bases.map((base) => base?.bytes ?? 0)) + leftBytes
     const noSpace = `a rebuild needs ${Math.ceil(neededBytes / 2 ** 20)} MiB on its filesystem. Free that space`
     if ((await stores.files.freeBytes()) < neededBytes) return noSpace
-    report(
-      `the state may be wrong (${reason}), so it is built again. That can take long if it is large`,
-    )
+    report(`the state may be wrong (${reason}), so it is built again. That can take long if it is large`)
     try {
       if (await this.#tryBases(bases, journals, check)) return undefined
     } catch (error) {

@@ -40,6 +40,6 @@ export const leveldb: readonly Mutant[] = [
     'leveldb: a returned record is not counted',
     'storage/engine/open.js',
     { by: 'test', file: 'test/storage/engine/index/returned-records.test.js' },
-    ['state.isInherited', 'false'],
+    ['else if (isCounted)', 'else if (false)'],
   ),
 ]

@@ -28,7 +28,7 @@ import { IoMonitor, monitorExtents, monitorFiles } from './health/monitored-io.t
 import { monitorKv } from './health/monitored-kv.ts'
 import { checkOwner, createIdentity, identityGone, readIdentity } from './recovery/identity-file.ts'
 import { hasRoomForCopies, indexBytesDefault } from './index/small-copies.ts'
-import type { ChunkIndex } from './index/chunk-index.ts'
+import { countReturnedRecords, endCounting, needsCounting } from './index/returned-records.ts'
 import { SpaceAccounting } from './index/space-accounting.ts'
 import { useOf } from './log/read-header.ts'
 import { type IndexState, loadIndex, rebuildDone, refuseInUse, requestRebuild } from './index/state.ts'
@@ -184,6 +184,7 @@ async function assembleOver(
 ): Promise<DiskParts> {
   const { index, checkpoint, live, indexed, rebuilt } = state
   const ledger = new SpaceAccounting(checkpoint?.chunks ?? 0, live, new ExtentRanking(payloadMax), index.digests)
+  const isCounted = await needsCounting(deps.files, state.isInherited)
   await index.digests.load(checkpoint)
   const extents = await sortExtents(deps, table, state, numbers, sum, diskId)
   const from = { extent: checkpoint?.extent ?? 0, offset: checkpoint?.offset ?? firstGroupOffset }
@@ -208,7 +209,7 @@ async function assembleOver(
   await dropTail({ table, index, ledger, sum }, replayed, deps.extents.arena(sectorBytes))
   // Later records free records that are lost, so the log's accounting is wrong. Recount from the index.
   if (replayed.damage.length > 0 || lost.size > 0) ledger.recount(await index.recount())
-  else if (state.isInherited) await countReturnedRecords(deps, path, index, ledger)
+  else if (isCounted) await countReturnedRecords(deps.log, path, index, ledger)
   table.addLiveBytes(ledger.totalLiveBytes)
 
   const task = taskOf(deps, 'save the index', { instance: path })
@@ -225,6 +226,7 @@ async function assembleOver(
       throw error
     },
   )
+  if (isCounted && !state.isInherited) await endCounting(deps.files)
   const log = new LogWriter(
     {
       table,
@@ -254,22 +256,6 @@ async function assembleOver(
   const unsized = fullestFirst(ledger, unexamined)
   const accounting = { unsized, index, ledger, table, checkpointer, log, space, idMax, guard: state.guard }
   return { ...accounting, identity, clean, rebuilt: rebuilt || state.unreported, replayed, lost, suspicious }
-}
-
-/**
- * The delete of a record that came back would free its bytes a second time, and its extent could be recycled with other chunks
- * in it. Once such a record is counted, it is an ordinary stray.
- */
-async function countReturnedRecords(
-  { log }: DiskDeps,
-  disk: string,
-  index: ChunkIndex,
-  ledger: SpaceAccounting,
-): Promise<void> {
-  const counted = await index.recount()
-  if (!ledger.isBelow(counted)) return
-  log.warn('the index has records of deleted chunks, which are deleted again', { disk })
-  ledger.recount(counted)
 }
 
 /**

@@ -47,7 +47,7 @@ export interface IndexState {
   readonly rebuilt: boolean
   /** An earlier process rebuilt it, and meta has not registered the disk since. */
   readonly unreported: boolean
-  /** A deleted record may have come back under an earlier release. */
+  /** An earlier release wrote it, or its search for stale keys has not ended (returned-records.ts). */
   readonly isInherited: boolean
   readonly guard: IndexGuard
 }

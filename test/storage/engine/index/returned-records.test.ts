@@ -7,6 +7,8 @@ import type { Kv } from '../../../../src/ports/kv.ts'
 import type { DiskEngine } from '../../../../src/storage/types.ts'
 import { openRealDisk } from '../../../support/disk/real-engine.ts'
 import { content, get, put } from '../../../support/disk/world.ts'
+import { silentLog } from '../../../support/fakes/sinks.ts'
+import { codeOf } from '../../../support/outcomes.ts'
 import { release050 } from '../../../support/released.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
@@ -38,8 +40,13 @@ describe('an index with the record of a deleted chunk', function () {
     }
   }
 
-  for (const deleted of [[1], [1, 2]]) {
-    it(`keeps the other chunks when it is deleted again, and its extent is ${deleted.length > 1 ? 'gone' : 'in use'}`, async () => {
+  const cases = {
+    'its extent is in use': { deleted: [1], failsFirst: false },
+    'its extent is gone': { deleted: [1, 2], failsFirst: false },
+    'the first start failed while it counted': { deleted: [1], failsFirst: true },
+  }
+  for (const [name, { deleted, failsFirst }] of Object.entries(cases)) {
+    it(`keeps the other chunks when it is deleted again, and ${name}`, async () => {
       const [key, ids] = [indexKeys.chunk(1), [1, 2, 3, 4, 5]]
       const kept = ids.filter((id) => !deleted.includes(id))
       await onDisk(async (disk) => {
@@ -48,6 +55,10 @@ describe('an index with the record of a deleted chunk', function () {
       const value = (await onReleasedIndex((kv) => kv.get(key))) as Uint8Array
       await onDisk((disk) => disk.delete(deleted))
       await onReleasedIndex((kv) => kv.batch([{ type: 'put', key, value }], { sync: true }))
+      if (failsFirst) {
+        const log = { ...silentLog, warn: () => expect.fail('the start ends here') }
+        expect(await codeOf(openRealDisk(path(), {}, log))).to.not.equal('none')
+      }
       await onDisk(async (disk) => {
         expect((await disk.list(1, 2, 1)).ids).to.deep.equal([1])
         await disk.delete([1])

@@ -159,7 +159,7 @@ class Node implements MetaNode {
     this.#replicator.onLeadership((term, loss) => this.#onLeadership(term, loss))
     const fatal = (reason: Error): void => {
       this.#fatal = true
-      this.#failures.record(reason, this.status().commit)
+      this.#failures.record(reason, this.status().storedCommit ?? 0)
       for (const handler of this.#fatalHandlers) handler(reason)
     }
     this.#replicator.onFatal(fatal)
@@ -337,7 +337,7 @@ class Node implements MetaNode {
   }
 
   failureNoteOf(error: unknown): Uint8Array | undefined {
-    return this.#failures.contentAfter(error, this.status().commit)
+    return this.#failures.contentAfter(error, this.status().storedCommit ?? 0)
   }
 
   #onLeadership(term: number | undefined, loss: LeaderLoss | undefined): void {

@@ -101,6 +101,8 @@ export interface ReplicatorStatus {
   readonly role: 'leader' | 'follower' | 'candidate'
   readonly term: number
   readonly commit: number
+  /** `commit`, capped at the durable index. Beyond it, the stored log may hold entries that are being replaced. */
+  readonly storedCommit?: number
   readonly applied: number
   readonly leader: NodeId | undefined
   readonly leaderAddresses: readonly string[]

@@ -59,6 +59,7 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
     role: role === 'pre-candidate' ? 'candidate' : role,
     term,
     commit,
+    storedCommit: Math.min(commit, core.log.durable),
     applied,
     leader: leader === '' ? undefined : leader,
     leaderAddresses: leading === undefined ? source.redirect : addressesOf(leading),

@@ -175,7 +175,15 @@ class Machine implements MetaMachine {
     this.#number = await readPointer(this.#stores)
     const isChecked = await refuseCorruptState(this.#stores, storeName(this.#number))
     if (this.#clock !== undefined) this.#endRun = await countRun(this.#stores, this.#clock, isChecked)
-    this.#use(await this.#stores.kv.open(storeName(this.#number)), storeName(this.#number))
+    const kv = await this.#stores.kv.open(storeName(this.#number))
+    try {
+      this.#use(kv, storeName(this.#number))
+    } catch (error) {
+      // A malformed record must not leave the store locked against its rebuild.
+      this.#open = undefined
+      await kv.close()
+      throw error
+    }
     // Remove the leftovers of an interrupted install. If this state is empty, the pointer file may be lost or wrong, and
     // one of them may be the real state.
     if (this.#applied.index > 0) {

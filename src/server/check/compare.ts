@@ -1,6 +1,6 @@
 /** Compares two images of the state, record by record and in constant memory. */
 
-import { compareBytes, equalBytes, toHex } from '../../base/bytes.ts'
+import { compareBytes, equalBytes, toHex, utf8 } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { decode, SchemaError } from '../../base/schema.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
@@ -19,10 +19,15 @@ export interface Differences {
   readonly hasOtherWrites: boolean
   /** The checked image has an object from after `baseIndex` that the replay has not, or only in an older version. */
   readonly hasOtherObjects: boolean
+  /** It differs in something else that a client may have been told: a delete, a version, an upload, a bucket or a right. */
+  readonly hasOtherChanges: boolean
 }
 
 const appliedKey = keys.applied()
 const objectPrefix = keys.object(0, '')[0]
+const bucketPrefix = keys.bucket('')[0]
+/** Versions, uploads, bucket settings, users, keys, policies, groups, roles and revocations (core/meta/schema/keys.ts). */
+const clientPrefixes: ReadonlySet<number | undefined> = new Set(utf8('WhMTNDBFUKP45V'))
 
 class Cursor {
   /** Undefined at the end, and between two pieces. */
@@ -73,6 +78,7 @@ class Tally implements Differences {
   checksum = 0
   hasOtherWrites = false
   hasOtherObjects = false
+  hasOtherChanges = false
   readonly #baseIndex: number
 
   constructor(baseIndex: number) {
@@ -88,6 +94,9 @@ class Tally implements Differences {
     this.checksum = crc32c(checked ?? key, crc32c(key, this.checksum))
     if (key[0] === objectPrefix && versionOf(checked) > Math.max(this.#baseIndex, versionOf(replayed)))
       this.hasOtherObjects = true
+    // A bucket's record also has counters, and an object that only the checked image has is judged above.
+    if (key[0] === bucketPrefix) this.hasOtherChanges ||= checked === undefined || replayed === undefined
+    else this.hasOtherChanges ||= key[0] === objectPrefix ? checked === undefined : clientPrefixes.has(key[0])
   }
 
   /** The journal of an idle cluster lacks the last entries, which only advance the index, the term and the time. */
@@ -143,7 +152,9 @@ export function describeDifferences({ count, first }: Differences): string {
 /**
  * True if the replayed state may replace the checked one. After other writes, clients may have had other replies, and the
  * members' digests would differ. So only a single member takes it, and only if it lacks no object that was acknowledged.
+ * While the checked state still works, the replay must undo no other acknowledged change either.
  */
-export function mayReplace({ hasOtherWrites, hasOtherObjects }: Differences, isOnlyMember: boolean): boolean {
-  return !hasOtherWrites || (isOnlyMember && !hasOtherObjects)
+export function mayReplace(differences: Differences, isOnlyMember: boolean, isBroken: boolean): boolean {
+  const { hasOtherWrites, hasOtherObjects, hasOtherChanges } = differences
+  return !hasOtherWrites || (isOnlyMember && !hasOtherObjects && (isBroken || !hasOtherChanges))
 }

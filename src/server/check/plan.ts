@@ -1,6 +1,7 @@
 /** The pure decisions of the check of a member's state (docs/RULES.md, state check rules 3 to 5). */
 
 import { majority } from '../../model/limits.ts'
+import type { StatusMeta } from '../../sdk/api/admin-types.ts'
 import type { BackupPosition } from '../backups/names.ts'
 import type { Differences } from './compare.ts'
 import type { CheckRecord } from './record.ts'
@@ -8,6 +9,9 @@ import type { CheckRecord } from './record.ts'
 /** A backup waits for its check until its journal has this size, or this many times the size of the backup. */
 const journalBytesMax = 1024 ** 3
 const journalFactorMax = 4
+
+/** Long enough for the others to see that a member has stopped. */
+const turnMs = 10_000
 
 export interface BackupFacts extends BackupPosition {
   /** The member whose state it holds. */
@@ -70,6 +74,23 @@ export function planCheck<Backup extends BackupFacts>(
 /** The journal of an idle cluster ends at its last change, which may be before the backup. */
 export function isReached({ index, digest }: BackupFacts, journals: readonly JournalFacts[]): boolean {
   return journals.some(({ end }) => end.index >= index || end.digest === digest)
+}
+
+/**
+ * True if this member may stop for its cure now. Every other member must count towards the quorum. Members that are wrong at
+ * the same time take turns by the clock, and use only the first half of a turn.
+ */
+export function mayStop(
+  meta: readonly Pick<StatusMeta, 'id' | 'role' | 'reachable' | 'logFault'>[],
+  memberId: string,
+  wallMs: number,
+): boolean {
+  const ids = meta.map(({ id }) => id).sort()
+  const isOwnTurn = ids[Math.floor(wallMs / turnMs) % ids.length] === memberId && wallMs % turnMs < turnMs / 2
+  const areAllWell = meta.every(
+    ({ role, reachable, logFault }) => role !== 'learner' && reachable && logFault === undefined,
+  )
+  return areAllWell && (ids.length === 1 || isOwnTurn)
 }
 
 /**

@@ -9,7 +9,7 @@ import { BackupReader } from '../../core/meta/schema/backup-format.ts'
 import { readApplied, StateView } from '../../core/meta/view.ts'
 import type { Entry } from '../../core/raft/types.ts'
 import { applyToView, type JournalSource } from '../../meta/journal/replay.ts'
-import { isStoreError } from '../../model/errors.ts'
+import { isStoreError, type StoreError } from '../../model/errors.ts'
 import type { Kv } from '../../ports/kv.ts'
 import type { BackupDisk, StoredBackup } from '../backups/disk.ts'
 
@@ -53,16 +53,29 @@ export async function applyUpTo(kv: Kv, entries: readonly Entry[], lastIndex: nu
   }
 }
 
+/** Unlike damage, such an error may pass, as when a disk returns. */
+export function isUnreadable(error: unknown): error is StoreError {
+  return isStoreError(error) && ['IO', 'NOT_FOUND', 'DISK_FAILED'].includes(error.code)
+}
+
 /** A failure of the consumer does not pass through here. */
-async function* readableEntries(journal: JournalSource, index: number): AsyncGenerator<readonly Entry[]> {
+async function* readableEntries(
+  journal: JournalSource,
+  index: number,
+  onUnreadable: (error: Error) => void,
+): AsyncGenerator<readonly Entry[]> {
   try {
     for await (const { entries } of journal.batches(index)) yield entries
   } catch (error) {
-    if (!isStoreError(error) || !['CORRUPT', 'IO', 'NOT_FOUND', 'DISK_FAILED'].includes(error.code)) throw error
+    if (isUnreadable(error)) onUnreadable(error)
+    else if (!isStoreError(error) || error.code !== 'CORRUPT') throw error
   }
 }
 
-/** Takes the state to `lastIndex`, or as far as the journals are readable. Where one is damaged, another takes over. */
+/**
+ * Takes the state to `lastIndex`, or as far as the journals are intact. Where one is damaged, another takes over. Rejects if a
+ * journal that could not be read goes further.
+ */
 export async function replayUpTo(
   kv: Kv,
   journals: readonly JournalSource[],
@@ -70,15 +83,17 @@ export async function replayUpTo(
   pause: Pause = noPause,
 ): Promise<void> {
   const reached = (): number => readApplied(kv).index
+  const unreadable = new Map<JournalSource, Error>()
   for (let before = -1; reached() > before; ) {
     before = reached()
     for (const journal of journals) {
       if (reached() >= lastIndex) return
       if (journal.startIndex > reached() || journal.end.index <= reached()) continue
-      for await (const entries of readableEntries(journal, reached())) {
+      for await (const entries of readableEntries(journal, reached(), (error) => unreadable.set(journal, error))) {
         await applyUpTo(kv, entries, lastIndex, pause)
         if (reached() >= lastIndex) return
       }
     }
   }
+  for (const [{ end }, error] of unreadable) if (end.index > reached()) throw error
 }

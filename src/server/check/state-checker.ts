@@ -27,13 +27,15 @@ import { metaIdentity, metaName } from '../member/meta-directory.ts'
 import { orDamage } from '../metadata/repair-state.ts'
 import { describeDifferences, type Differences, mayReplace } from './compare.ts'
 import { compareWithPeer } from './peers.ts'
-import { isReached, judgeByPeers, planCheck } from './plan.ts'
+import { isReached, judgeByPeers, mayStop, planCheck } from './plan.ts'
 import { type CheckRecord, readCheck, writeCheck } from './record.ts'
 import { piecesOf } from './replay.ts'
 import { checkStoreName, ScratchState } from './scratch-state.ts'
 
 /** A wrong state is reported this often, so that the task counts as failing. */
 const reportMs = 10_000
+const stopPollMs = 2000
+const advice = 'See docs/operating/metadata.md, Wrong records'
 const retry = { firstMs: 1000, maxMs: 3_600_000 }
 /** The other member waits 30 s for its reader. */
 const journalWait = { ms: 500, count: 40 }
@@ -77,6 +79,8 @@ export class StateChecker {
   /** A rebuild that has not helped is not repeated. */
   #rebuiltIndex: number | undefined
   #askedIndex = 0
+  /** The damaged copies of the last good backup. */
+  readonly #damaged = new Set<string>()
 
   constructor(env: CheckEnv, options: CheckOptions, signal: AbortSignal) {
     this.#env = env
@@ -126,7 +130,7 @@ export class StateChecker {
         dueMs = clock.monotonicMs() + waitMs
       }
       const problem = (await this.#record().catch(() => undefined))?.problem
-      if (problem) this.#task.failed(new StoreError('CORRUPT', problem))
+      if (problem) this.#task.failed(new StoreError('CORRUPT', `${problem}. ${advice}`))
       else this.#task.succeeded()
       if (this.#signal.aborted) break
       await sleep(clock, problem ? Math.min(waitMs, reportMs) : waitMs, this.#wake.signal).catch(() => undefined)
@@ -155,7 +159,9 @@ export class StateChecker {
     const record = await this.#record()
     if (record === undefined || this.#standings === undefined) return retry.maxMs
     if (this.#restart !== undefined) return this.#cure(record, this.#restart)
-    const backups = contained(this.#standings.backups)
+    const stored = contained(this.#standings.backups)
+    for (const file of this.#damaged) if (!stored.some((one) => one.file === file)) this.#damaged.delete(file)
+    const backups = stored.filter(({ file }) => !this.#damaged.has(file))
     const [newest] = backups
     const isReplaced = record.problem === '' && newest?.incarnation === record.clusterIncarnation
     if (isReplaced && newest.index <= record.wrongIndex && this.#askedIndex < record.wrongIndex) {
@@ -207,9 +213,16 @@ export class StateChecker {
     }
     if (code !== 'CORRUPT' && stateFaultIn(error) === undefined) throw error
     this.#env.log.warn('metadata backup not checked', { file: target.file, reason: message })
-    const { disk } = this.#own(target)
-    const isTargetDamaged = typeof (await orDamage(disk.verify(target))) === 'string'
-    return { change: isTargetDamaged ? { wrongIndex: target.index } : { goodIndex: base.index + 1, isCompared: false } }
+    const isDamaged = async (backup: StoredBackup): Promise<boolean> =>
+      typeof (await orDamage(this.#own(backup).disk.verify(backup))) === 'string'
+    if (await isDamaged(target)) return { change: { wrongIndex: target.index } }
+    const hasOtherCopy = this.#standings?.backups.some(
+      ({ name, file }) => name === base.name && file !== base.file && !this.#damaged.has(file),
+    )
+    if (hasOtherCopy !== true || !(await isDamaged(base)))
+      return { change: { goodIndex: base.index + 1, isCompared: false } }
+    this.#damaged.add(base.file)
+    return { change: {} }
   }
 
   async #check(
@@ -223,7 +236,7 @@ export class StateChecker {
     const { meta } = await this.#options.admin.status({ signal: this.#signal })
     const { memberId } = this.#options
     if (differences.count > 0) {
-      const mayRebuild = mayReplace(differences, meta.length === 1) && this.#rebuiltIndex !== base.index
+      const mayRebuild = mayReplace(differences, meta.length === 1, false) && this.#rebuiltIndex !== base.index
       const problem = `the state of meta node ${memberId} differs from its backup and journal in ${describeDifferences(differences)}`
       return {
         change: { goodIndex: base.index, wrongIndex: target.index, problem },
@@ -278,16 +291,16 @@ export class StateChecker {
   async #cure(record: CheckRecord, { cure, bytes }: { cure: Outcome['cure']; bytes: number }): Promise<number> {
     const { admin, restartMember } = this.#options
     const { meta } = await admin.status({ signal: this.#signal })
-    if (record.problem !== '' && !meta.every(({ reachable }) => reachable)) return reportMs
+    if (record.problem !== '' && !mayStop(meta, this.#options.memberId, this.#env.clock.wallMs())) return stopPollMs
     this.#restart = undefined
     if (record.problem === '') return 0
     const { files } = this.#stores
     if (cure === 'replace') await files.write(divergedFile, utf8(String(record.clusterIncarnation)))
     else {
       const isPutOff = meta.length < 3 && bytes > restartBytesMax
-      const advice = isPutOff ? '. The next start of this server rebuilds it, so restart it when you can' : ''
+      const next = isPutOff ? '. The next start of this server rebuilds it, so restart it when you can' : ''
       this.#rebuiltIndex = record.goodIndex
-      await writeCheck(files, { ...record, problem: record.problem + advice, wantsRebuild: true })
+      await writeCheck(files, { ...record, problem: record.problem + next, wantsRebuild: true })
       if (isPutOff) return 0
     }
     await restartMember()

@@ -30,7 +30,7 @@ import type { StoredBackup } from '../backups/disk.ts'
 import { readStart } from '../backups/standing.ts'
 import { compareImages, describeDifferences, type Differences, mayReplace } from '../check/compare.ts'
 import { type CheckRecord, readCheck, writeCheck } from '../check/record.ts'
-import { applyUpTo, noPause, piecesOf, replayUpTo } from '../check/replay.ts'
+import { applyUpTo, isUnreadable, noPause, piecesOf, replayUpTo } from '../check/replay.ts'
 import { checkStoreName } from '../check/scratch-state.ts'
 import { findJournals, type StoredJournal } from '../journal/stored.ts'
 import { findBackups } from './rebuild-state.ts'
@@ -113,6 +113,8 @@ class Rebuild {
   readonly #log: CommittedLog
   readonly #lastIndex: number
   readonly #doubt: Doubt
+  /** Why a backup or journal could not be read. The next start may be able to. */
+  #readFailure: string | undefined
 
   constructor(context: StateContext, log: CommittedLog, lastIndex: number, doubt: Doubt) {
     this.#context = context
@@ -146,13 +148,15 @@ class Rebuild {
     } finally {
       await stores.kv.destroy(scratchName)
     }
+    if (this.#readFailure !== undefined)
+      return `a backup or journal cannot be read (${this.#readFailure}). Check that disk`
     const count = failure?.count ?? 0
     if (kind !== 'differs') await writeFailure(stores.files, { reason, count, commit: this.#lastIndex, triedSources })
     return noBetter
   }
 
-  /** Oldest first, because a later backup may hold the wrong record. */
-  async #bases({ goodIndex }: CheckRecord): Promise<Base[]> {
+  /** Oldest first, because a later backup may hold the wrong record. One that may have failed its check comes last. */
+  async #bases({ goodIndex, wrongIndex }: CheckRecord): Promise<Base[]> {
     const { disks, identity } = this.#context
     const { kind } = this.#doubt
     const bases: Base[] = this.#log.base.index === 0 && kind !== 'differs' ? [undefined] : []
@@ -164,7 +168,9 @@ class Rebuild {
       if (start?.clusterId === identity.clusterId && (kind === 'breaks' || start.node === identity.node))
         bases.push(backup)
     }
-    return bases
+    const isSuspect = (base: Base): boolean =>
+      base !== undefined && base.index <= wrongIndex && base.index !== goodIndex
+    return [...bases.filter((base) => !isSuspect(base)), ...(kind === 'breaks' ? bases.filter(isSuspect) : [])]
   }
 
   async #tryBases(bases: readonly Base[], journals: readonly StoredJournal[], check: CheckRecord): Promise<boolean> {
@@ -178,8 +184,9 @@ class Rebuild {
         withStore(stores, scratchName, (kv) => this.#build(kv, old, base, journals)),
       ).catch((error: unknown) => {
         if (stateFaultIn(error) !== undefined) return undefined
-        if (isStoreError(error) && ['CORRUPT', 'NOT_FOUND', 'DISK_FAILED'].includes(error.code)) return 'unreadable'
-        throw error
+        if (isUnreadable(error)) this.#readFailure = error.message
+        else if (!isStoreError(error) || error.code !== 'CORRUPT') throw error
+        return 'unreadable' as const
       })
       // Another disk may have an intact copy.
       if (built === 'unreadable') continue
@@ -218,7 +225,7 @@ class Rebuild {
     // Unlike a backup, this includes the disk index.
     const [replayed, checked] = [imagePieces(kv.snapshot(), [{}]), imagePieces(old.snapshot(), [{}])]
     const differences = await compareImages(replayed, checked, base?.index ?? 0)
-    if (!mayReplace(differences, log.isAlone)) return undefined
+    if (!mayReplace(differences, log.isAlone, this.#doubt.kind === 'breaks')) return undefined
     await this.#applyLog(kv, this.#lastIndex)
     await kv.flush()
     // `flush` may swallow its own failure; a synced write after it does not.

@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { failureFile, writeFailure } from '../../../src/meta/state/failure-note.ts'
+import { StoreError } from '../../../src/model/errors.ts'
+import { StoredJournal } from '../../../src/server/journal/stored.ts'
 import { offlineProcess } from '../../../src/sim/world/directories.ts'
 import { bucket } from '../../support/stripes.ts'
 import type { JournalMachine } from '../journal/kit.ts'
@@ -75,6 +77,45 @@ describe('a state that breaks an assertion', () => {
       assert.equal(machine.said.filter((line) => line.includes('is built again')).length, 1)
       disk.copyFrom(whole)
       await assertRebuilt(machine)
+    }),
+  )
+
+  it(
+    'is rebuilt by a later start if a journal could not be read for a while',
+    onCheckedMachine(async (machine) => {
+      await stopBeforeBrokenEntry(machine)
+      const disk = machine.disks[0]!
+      for (const name of machine.names('.hfb').slice(1)) disk.backups.replace(name, undefined)
+      const batches = Object.getOwnPropertyDescriptor(StoredJournal.prototype, 'batches')!
+      StoredJournal.prototype.batches = () => {
+        throw new StoreError('IO', 'the disk has timed out')
+      }
+      try {
+        assert.match((await machine.prepare())!, /cannot be read.*Check that disk/)
+      } finally {
+        Object.defineProperty(StoredJournal.prototype, 'batches', batches)
+      }
+      await assertRebuilt(machine)
+    }),
+  )
+
+  it(
+    'is not replaced after repeated failures by a backup that has failed its check',
+    onCheckedMachine(async (machine, cluster) => {
+      await backUpWrongState(machine)
+      const wrong = machine.names('.hfb').at(-1)!
+      await machine.stop()
+      machine.isChecked = true
+      await machine.start()
+      await cluster.until('the state is rebuilt', () => !isWrong(machine), 20_000)
+      await cluster.until('there is a good backup', () => machine.names('.hfb').at(-1)! > wrong, 20_000)
+      await machine.stop()
+      for (const name of machine.names('.hfb')) if (name < wrong) machine.disks[0]!.backups.replace(name, undefined)
+      assert.ok(machine.names('.hfb').includes(wrong))
+      const failure = { reason: 'broken invariant: of a handler', count: 3, commit: 0, triedSources: '' }
+      await writeFailure(machine.data.at('meta').files.port(offlineProcess()), failure)
+      assert.equal(await machine.prepare(), undefined)
+      assert.equal(isWrong(machine), false)
     }),
   )
 

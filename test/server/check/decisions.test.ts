@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import { concatBytes, putU32, utf8 } from '../../../src/base/bytes.ts'
 import { chooseStep } from '../../../src/server/backups/choice.ts'
 import { compareImages, mayReplace } from '../../../src/server/check/compare.ts'
-import { judgeByPeers, planCheck } from '../../../src/server/check/plan.ts'
+import { judgeByPeers, mayStop, planCheck } from '../../../src/server/check/plan.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
 
 async function* piecesOf(records: ReadonlyMap<string, string>, perPiece: number): AsyncGenerator<Uint8Array> {
@@ -78,10 +78,41 @@ describe('the decisions of the check of a state', () => {
   })
 
   it('takes a replay with other writes only on an only member, and only with all its objects', () => {
-    const found = { count: 1, first: '', checksum: 0, hasOtherWrites: true, hasOtherObjects: false }
-    expect(mayReplace(found, true)).to.equal(true)
-    expect(mayReplace(found, false)).to.equal(false)
-    expect(mayReplace({ ...found, hasOtherObjects: true }, true)).to.equal(false)
+    const found = {
+      count: 1,
+      first: '',
+      checksum: 0,
+      hasOtherWrites: true,
+      hasOtherObjects: false,
+      hasOtherChanges: false,
+    }
+    expect(mayReplace(found, true, false)).to.equal(true)
+    expect(mayReplace(found, false, true)).to.equal(false)
+    expect(mayReplace({ ...found, hasOtherObjects: true }, true, true)).to.equal(false)
+  })
+
+  it('gives up no working state for a replay that undoes a delete, a version, a part, a bucket or a key', async () => {
+    const verdicts = async (replayed: string[], checked: string[]): Promise<boolean[]> => {
+      const image = (names: string[]) => piecesOf(new Map(names.map((name) => [name, 'x'])), 1)
+      const found = { ...(await compareImages(image(replayed), image(checked), 0)), hasOtherWrites: true }
+      return [mayReplace(found, true, false), mayReplace(found, true, true)]
+    }
+    for (const key of ['o1', 'b1', 'K1']) expect(await verdicts([key], []), key).to.eql([false, true])
+    for (const key of ['W1', 'T1', 'b1', 'U1']) expect(await verdicts([], [key]), key).to.eql([false, true])
+    expect(await verdicts(['g1'], ['c1'])).to.eql([true, true])
+  })
+
+  it('stops one member at a time, and only while all count towards the quorum', () => {
+    const meta = ['a', 'b', 'c'].map((id) => ({ id, role: 'follower', reachable: true }) as const)
+    const seconds = Array.from({ length: 30 }, (_, second) => second)
+    const stopping = (members: Parameters<typeof mayStop>[0]): string =>
+      seconds
+        .map((second) => ['a', 'b', 'c'].filter((id) => mayStop(members, id, 1000 * second)).join('') || '.')
+        .join('')
+    expect(stopping(meta)).to.equal('aaaaa.....bbbbb.....ccccc.....')
+    for (const change of [{ reachable: false }, { role: 'learner' }, { logFault: 'full' }])
+      expect(stopping(meta.with(1, { ...meta[1]!, ...(change as object) }))).to.equal('.'.repeat(30))
+    expect(mayStop(meta.slice(0, 1), 'a', 7000)).to.equal(true)
   })
 
   it('lets only a continued journal stand in for a backup that is due', () => {

@@ -28,6 +28,18 @@ export const wrongState: readonly Mutant[] = [
     ' && !hasOtherObjects',
     '',
   ]),
+  mutant('state check rule 2: a replay may undo a delete', 'server/check/compare.js', decisions, [
+    '(isBroken || !hasOtherChanges)',
+    'true',
+  ]),
+  mutant('state check rule 1: a backup that has failed its check is a base', rebuild, broken, [
+    'base.index <= wrongIndex',
+    'false',
+  ]),
+  mutant('state check rule 1: a read error counts as damage', 'server/check/replay.js', broken, [
+    'if (end.index > reached())',
+    'if (false)',
+  ]),
   mutant('state check rule 3: only the digests are compared', 'server/check/state-checker.js', checker, [
     'differences.count > 0',
     'differences.hasOtherWrites',

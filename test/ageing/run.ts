@@ -127,8 +127,9 @@ export class Ageing {
     )
     // It runs only once, because a bad replica is repaired when it is found.
     const report = await admin.fsck({ deep: true, timeoutMs: 300_000 })
-    const { verdict, chunks, copiesRead, copiesUnread } = report
-    if (verdict !== 'whole' || chunks === 0 || copiesUnread > 0 || copiesRead < replicas * chunks)
+    // `chunks` also counts deleted ones, which may be freed before they are read. Each object has a chunk of its own.
+    const { verdict, objects: stored, copiesRead, copiesUnread } = report
+    if (verdict !== 'whole' || stored === 0 || copiesUnread > 0 || copiesRead < replicas * stored)
       throw new Error(`fsck --deep: ${JSON.stringify(report).slice(0, 2000)}`)
   }
 }

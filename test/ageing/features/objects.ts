@@ -17,7 +17,7 @@ export function objects(context: Context): Feature {
     const step = async (): Promise<void> => {
       await context.pace()
       const [key, dice] = [`${prefix}${random.below(keysPerClient)}`, random.below(200)]
-      if (dice < 130) await bucket.put(key, random.next(), random.below(bytesMax))
+      if (dice < 130) await bucket.put(key, random.next(), 1 + random.below(bytesMax))
       else if (dice < 150) await bucket.delete(key)
       else if (dice < 199) await bucket.get(key)
       else await bucket.list(prefix)

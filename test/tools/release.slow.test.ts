@@ -21,8 +21,7 @@ ci) mkdir node_modules ;;
 esac
 case $* in *"$FAILING"*) exit 1 ;; esac`
 
-describe('the release script', function () {
-  this.timeout(30_000)
+describe('the release script', () => {
   const at = temporaryDirectory()
   const majors = [20, 22, 24]
   const shell = (script: string): string => execFileSync('sh', ['-ec', script], { cwd: at('repo'), encoding: 'utf8' })

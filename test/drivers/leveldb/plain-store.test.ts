@@ -117,7 +117,7 @@ describe('opening a LevelDB', () => {
     await kv.close()
     expect([...codes, other.trim()]).to.deep.equal(['LOCKED', 'LOCKED', 'LOCKED'])
     await (await factory.open('one')).close()
-  }).timeout(60_000)
+  })
 
   it('starts again after a power cut emptied its first MANIFEST', async () => {
     await mkdir(path('one'))

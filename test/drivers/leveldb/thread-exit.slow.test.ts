@@ -17,9 +17,7 @@ const program = `
     await kv.flush()
   }`
 
-describe('an index thread at the exit of its process', function () {
-  this.timeout(60_000)
-
+describe('an index thread at the exit of its process', () => {
   it('does not crash during a compaction', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'holdfast-thread-exit-'))
     try {

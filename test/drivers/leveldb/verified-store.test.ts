@@ -65,7 +65,7 @@ describe('verified LevelDB store', () => {
       await Promise.all([...flushes, view.close()])
       await kv.close()
     }
-  }).timeout(30_000)
+  })
 
   it('rewrites no table because of lookups, which plain LevelDB does', async () => {
     const keepsTables = async (name: string): Promise<boolean> => {

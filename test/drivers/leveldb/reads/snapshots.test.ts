@@ -98,7 +98,7 @@ describe('reads of a LevelDB beside its compactions', () => {
       for (const one of operations)
         void (one.type === 'put' ? model.set(toHex(one.key), one) : model.delete(toHex(one.key)))
     }
-  }).timeout(60_000)
+  })
 
   it('fail from an old snapshot whose files were freed, and go on from a new one', async () => {
     await open()

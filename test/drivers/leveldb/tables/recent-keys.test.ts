@@ -16,8 +16,7 @@ const unsynced = { sync: false }
 const firstSeed = Number(process.env['HOLDFAST_SEED'] ?? 1)
 const textOf = (value: Uint8Array | undefined): string | undefined => value && fromUtf8(value)
 
-describe('the recent keys of a verified store', function () {
-  this.timeout(120_000)
+describe('the recent keys of a verified store', () => {
   const path = temporaryDirectory()
   let plain: Kv
   let kv: Kv

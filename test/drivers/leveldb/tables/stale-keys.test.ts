@@ -29,8 +29,7 @@ async function using<T>(factory: KvFactory, work: (kv: Kv) => Promise<T>): Promi
 
 const read = async (kv: Kv): Promise<string | undefined> => textOf(await kv.get(splitKey))
 
-describe('a LevelDB with stale keys', function () {
-  this.timeout(120_000)
+describe('a LevelDB with stale keys', () => {
   const path = temporaryDirectory()
   let createReleased: typeof createLevelFactory
   before(async () => {

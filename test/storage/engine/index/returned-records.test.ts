@@ -15,8 +15,7 @@ import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 /** Two of these fill an extent. */
 const chunkBytes = 1_500_000
 
-describe('an index with the record of a deleted chunk', function () {
-  this.timeout(120_000)
+describe('an index with the record of a deleted chunk', () => {
   const path = temporaryDirectory()
 
   async function onDisk(work: (disk: DiskEngine) => Promise<unknown>): Promise<void> {

@@ -29,7 +29,7 @@ export class InvertedKeySearch {
   /** Searches the next table. Undefined at the end. If it throws, the next call repeats that part. */
   async next(levels: Levels): Promise<Uint8Array[] | undefined> {
     for (; this.#level < levels.depth - 1; this.#level++, this.#after = undefined) {
-      const table = levels.after(this.#level, this.#after)
+      const table = levels.firstBeyond(this.#level, this.#after)
       if (table === undefined) continue
       const found: Uint8Array[] = []
       await this.#search(levels, table, found).catch((error: unknown) => {

@@ -75,7 +75,7 @@ export class Levels {
   }
 
   /** The first table of a sorted level that has a key beyond `key`, or its very first. */
-  after(level: number, key: Uint8Array | undefined): Table | undefined {
+  firstBeyond(level: number, key: Uint8Array | undefined): Table | undefined {
     const tables = this.#levels[level] ?? []
     return tables[search(tables, ({ last }) => key !== undefined && compareBytes(last, key) <= 0)]
   }

@@ -132,7 +132,8 @@ export class Cluster {
     try {
       return await request()
     } catch (error) {
-      const isOutage = isStoreError(error) && ['UNAVAILABLE', 'TIMEOUT', 'SHUTTING_DOWN'].includes(error.code)
+      const isOutage =
+        isStoreError(error) && ['UNAVAILABLE', 'NO_QUORUM', 'TIMEOUT', 'SHUTTING_DOWN'].includes(error.code)
       if (!isOutage || startMs > this.#outageEndMs)
         throw new Error(`${what}: ${isStoreError(error) ? error.code : ''} ${String(error)}`, { cause: error })
       this.#tally.count('requests that failed in a restart')

@@ -25,7 +25,7 @@ const exempt: Readonly<Record<string, string>> = {
     main/supervisor/node-process.ts server/backups/pace.ts archive/job/ archive/run/
     archive/rehearse/ main/archiver/rehearsal/`,
   'It ends with a start, a stop or a restore, which reports its own result.': `
-    main/node/storage-node.ts main/process/exit.ts main/server/apply-file.ts main/server/checks/ main/server/setup/
+    main/node/storage-node.ts main/process/exit.ts main/server/apply-file.ts main/server/presets.ts main/server/checks/ main/server/setup/
     meta/meta.ts meta/peers/formation.ts server/enrollment/clock-skew.ts server/enrollment/join.ts
     server/restore/follow-restore.ts server/start/await-disk.ts server/start/machine.ts archive/restore/`,
   'Its failure shows as a process or a disk that is down.': `

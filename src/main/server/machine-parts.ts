@@ -168,7 +168,8 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
   const address = addressOf(localHost(addresses.webListen), addresses.s3Port)
   return {
     updateRootKey: (signal) => updateMinioKey(start, signal),
-    createBuckets: (signal) => createBuckets(start.presets, settings.dir, members(), state, say, signal),
+    createBuckets: (signal) =>
+      createBuckets(start.presets, () => openAsAdmin(settings.dir, members()), state, say, signal),
     applyFile: async (signal) => {
       if (startFile) await applyStartFile(startFile, () => openAsAdmin(settings.dir, members()), start, signal)
     },

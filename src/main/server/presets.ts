@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Environment } from '../../config/environment.ts'
 import { readSecret } from '../../config/secrets.ts'
 import {
@@ -13,13 +14,16 @@ import {
 } from '../../config/options/server.ts'
 import { checkAccessKeyId, checkSecret, secretLengthMin } from '../../model/access/rules.ts'
 import type { Credentials } from '../../model/access/security.ts'
-import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError, type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import { openStore } from '../open-store.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
+
+const retryMs = 500
+const unansweredCodes: readonly ErrorCode[] = ['NO_QUORUM', 'NOT_LEADER', 'UNAVAILABLE', 'TIMEOUT']
 
 export interface Presets {
   readonly rootKey: Credentials | undefined
@@ -106,35 +110,49 @@ export function openAsAdmin(dir: string, meta: readonly string[]): Promise<Store
   return openStore({ meta, ca: securityEntry(dir).ca, credentials })
 }
 
-/** Creates the preset buckets that no earlier start has created. A failure is reported, and the next start tries again. */
+async function createAndClose(
+  store: Store,
+  names: readonly string[],
+  state: SavedState,
+  signal: AbortSignal,
+): Promise<void> {
+  const created: string[] = []
+  try {
+    for (const name of names) {
+      await store.buckets.create(name, { timeoutMs: 10_000, adaptiveTimeout: true, signal }).catch((error: unknown) => {
+        if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
+      })
+      created.push(name)
+    }
+  } finally {
+    await store.close()
+    await state.update({ buckets: [...state.current.buckets, ...created] })
+  }
+}
+
+/**
+ * Creates the preset buckets that no earlier start has created, and waits for a cluster that does not answer yet. Any other
+ * failure is reported, and the next start tries again.
+ */
 export async function createBuckets(
-  { buckets }: Presets,
-  dir: string,
-  meta: readonly string[],
+  { buckets }: Pick<Presets, 'buckets'>,
+  open: () => Promise<Store>,
   state: SavedState,
   say: (line: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const wanted = buckets.filter((name) => !state.current.buckets.includes(name))
-  if (wanted.length === 0) return
-  const created: string[] = []
-  try {
-    const store = await openAsAdmin(dir, meta)
+  for (let isFirst = true; !signal.aborted; isFirst = false) {
+    const wanted = buckets.filter((name) => !state.current.buckets.includes(name))
+    if (wanted.length === 0) return
     try {
-      for (const name of wanted) {
-        await store.buckets
-          .create(name, { timeoutMs: 10_000, adaptiveTimeout: true, signal })
-          .catch((error: unknown) => {
-            if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
-          })
-        created.push(name)
-      }
-    } finally {
-      await store.close()
-      await state.update({ buckets: [...state.current.buckets, ...created] })
+      return await createAndClose(await open(), wanted, state, signal)
+    } catch (error) {
+      if (signal.aborted) return
+      const { code, message } = asStoreError(error, 'create the buckets')
+      if (!unansweredCodes.includes(code)) return say(`${bucketsVariable}: ${message}`)
+      if (isFirst) say(`${bucketsVariable} waits for the cluster: ${message}`)
+      await sleep(retryMs, undefined, { signal }).catch(() => undefined)
     }
-  } catch (error) {
-    if (!signal.aborted) say(`${bucketsVariable}: ${asStoreError(error, 'create the buckets').message}`)
   }
 }
 

@@ -51,7 +51,7 @@ export function composeFollower(
     rejoin: (meta) => rejoin(checked, enrollment, meta, stopping),
     applyPresets: async (meta, signal) => {
       if (enrollment.assignment.gatewayId === undefined) return
-      await createBuckets(presets, dir, meta, state, say, signal)
+      await createBuckets(presets, () => openAsAdmin(dir, meta), state, say, signal)
       if (startFile !== undefined) await applyStartFile(startFile, () => openAsAdmin(dir, meta), context, signal)
     },
   })

@@ -6,12 +6,15 @@ import { splitKeysOf } from '../../../src/drivers/leveldb/tables/split-keys.ts'
 import type { Context, Feature } from '../types.ts'
 import { LogReader, pathsIn } from '../watch.ts'
 
+/** The temporary stores of a check or a removal come and go under the same names. */
+const lastingStores = /^(state(-\d+)?|index)$/
+
 export function leveldb({ cluster, tally }: Context): Feature {
   const logs = new LogReader()
   const unreadable = new Set<string>()
 
   async function inspect(parent: string, event: string): Promise<void> {
-    for (const store of pathsIn(parent, /./).filter((path) => existsSync(join(path, 'CURRENT')))) {
+    for (const store of pathsIn(parent, lastingStores).filter((path) => existsSync(join(path, 'CURRENT')))) {
       tally.count(event, logs.newLines(join(store, 'LOG')).filter((line) => line.includes(' Compacted ')).length)
       const split = await splitKeysOf(store).catch((error: unknown) => {
         // A restart or a Raft snapshot replaces the files of a store.

@@ -28,7 +28,7 @@ const firstFiles: readonly Rule[] = [
 const indexNames = /^index(\.probe|\.removed|\.kept)?$/
 /** LevelDB without data. */
 const indexFiles: readonly Rule[] = [
-  [/^(LOCK|CHECKED-MANIFEST-\d+|\d+\.log)$/, /^$/],
+  [/^(LOCK|CHECKED-\d+|\d+\.log)$/, /^$/],
   [/^(CURRENT|\d+\.dbtmp)$/, /^(MANIFEST-\d+\n)?$/],
   [/^LOG(\.old)?$/, /^(\d{4}\/\d\d\/\d\d-.*)?$/s],
   [/^MANIFEST-\d+$/, /^(.{9}leveldb\.BytewiseComparator.*)?$/s],

@@ -4,7 +4,7 @@
  * A scan orders the versions of a key correctly. Such a key is therefore read by a scan and written again. The new version lies
  * above all others, and each compaction that moves it down removes those that it passes.
  *
- * A marker file names the MANIFEST of the last run that had no such key. Each opening starts a new MANIFEST, so the marker is
+ * A marker file has the number of the MANIFEST of the last run that had no such key. Each opening starts a new MANIFEST, so the marker is
  * out of date after any run of an earlier release.
  */
 
@@ -24,7 +24,7 @@ const surveyMs = 3000
 const watchBytes = 1024 * 1024
 const rewriteKeysMax = 256
 
-const markerOf = (watch: SplitKeyWatch): string => markerPrefix + basename(watch.path)
+const markerOf = (watch: SplitKeyWatch): string => basename(watch.path).replace('MANIFEST-', markerPrefix)
 
 async function currentWrite(kv: Kv, key: Uint8Array): Promise<KvOperation> {
   for await (const { value } of kv.iterate(rangeOf(key))) return { type: 'put', key, value }

@@ -27,6 +27,9 @@ interface DiskRequest {
 type Reply = holdfast.v1.DirectDiskReply.$Properties
 type Opening = Pick<DiskChange, 'drop'> & { readonly open: PathToOpen }
 
+/** What each leader's last removal gave up. A client repeats a slow request, and the repeat finds the disk gone. */
+const lastLosses = new WeakMap<DiskParts['topology'], { readonly disk: number; readonly lostChunks: number }>()
+
 class DiskOperation {
   readonly #parts: DiskParts
   readonly #disks: NodeDisks
@@ -87,12 +90,20 @@ class DiskOperation {
   }
 
   async #lostWith(disk: DiskView | undefined): Promise<number> {
-    if (disk === undefined) return 0
+    if (disk === undefined) {
+      const last = lastLosses.get(this.#parts.topology)
+      return last?.disk === this.#request.disk ? last.lostChunks : 0
+    }
     const { lost } = await this.#disks.impact(disk)
     if (lost === 0 || this.#request.force) return lost
     const problem = `${diskName(disk)} has the only available copy of ${chunksText(lost)}, so keep the drive`
     const rescue = `Start any machine that is down. If the drive can be mounted again, run ${diskCommand('activate', disk.number)}`
     throw refusal(`${problem}. ${rescue}. To give up the objects that "holdfast fsck" names, add --yes`)
+  }
+
+  async #remove(disk: DiskView, lostChunks: number): Promise<void> {
+    lastLosses.set(this.#parts.topology, { disk: disk.number, lostChunks })
+    await this.#disks.remove(disk)
   }
 
   async add(): Promise<Reply> {
@@ -131,8 +142,8 @@ class DiskOperation {
     const lostChunks = await this.#lostWith(old)
     const disk = await this.#open(change)
     // The new path may hold the old disk itself, or a rescued image of it.
-    if (old === undefined || disk === old.number) return { disk }
-    await this.#disks.remove(old)
+    if (disk === old?.number) return { disk }
+    if (old !== undefined) await this.#remove(old, lostChunks)
     return { disk, lostChunks }
   }
 
@@ -178,7 +189,7 @@ class DiskOperation {
     if (drop !== undefined) await this.#check({ drop })
     const lostChunks = await this.#lostWith(old)
     if (drop !== undefined) await this.#disks.drop(drop)
-    if (old !== undefined) await this.#disks.remove(old)
+    if (old !== undefined) await this.#remove(old, lostChunks)
     return { lostChunks }
   }
 

@@ -36,6 +36,8 @@ describe('controllers: disk changes', () => {
     await world.advance(1000)
   }
 
+  const losses: number[] = []
+
   /** Resolves to the refusal, or to `done`. */
   async function direct(action: DiskAction, force = false): Promise<string> {
     let outcome = ''
@@ -49,7 +51,10 @@ describe('controllers: disk changes', () => {
       sharedFilesystem: false,
     }
     directDisk(world.control.leader(), request).then(
-      () => (outcome = 'done'),
+      ({ lostChunks }) => {
+        losses.push(lostChunks ?? 0)
+        outcome = 'done'
+      },
       (error: Error) => (outcome = error.message),
     )
     await world.until('the action has ended', () => outcome !== '')
@@ -78,6 +83,7 @@ describe('controllers: disk changes', () => {
       expect(await direct(action)).to.include('serial OLD) has the only available copy of 1 chunk')
     expect(changes).to.eql([])
     expect([await direct('remove', true), await direct('remove', true)]).to.eql(['done', 'done'])
+    expect(losses.slice(-2)).to.eql([1, 1])
     expect(changes).to.eql([{ node: 's1', drop: '/disks/a' }])
     expect(await isKept()).to.equal(false)
   })

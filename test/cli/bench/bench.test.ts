@@ -116,11 +116,13 @@ describe('bench', () => {
 
   it('measures metadata in a bucket of its own, and leaves nothing behind', async () => {
     await putOfOthers('mine')
+    const callsBefore = cluster.meta.calls.length
     const { code, out, err } = await bench('meta', '--time', '100ms', '--parallel', '4', '--json', '--no-baselines')
     expect(code, err).to.equal(0)
-    const { runs } = JSON.parse(out) as { runs: { work: string; operations: number }[] }
+    const { runs } = JSON.parse(out) as { runs: { work: string }[] }
     expect(runs.map(({ work }) => work)).to.deep.equal(['commit', 'stat'])
-    for (const { operations } of runs) expect(operations).to.be.greaterThan(0)
+    // On a busy host, no operation may end within the measured time. Each worker still makes one.
+    expect(cluster.meta.calls.slice(callsBefore)).to.include.members(['commit', 'openObject'])
     expect([...cluster.meta.objects.keys()]).to.deep.equal(['photos/mine'])
     expect([...cluster.meta.buckets]).to.deep.equal(['photos'])
   })

@@ -7,7 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { cliPath, freePort, runCli, shell, until } from '../support/processes.ts'
+import { cliPath, freePort, portForUp, runCli, shell, until } from '../support/processes.ts'
 
 describe('commands whose output fails', () => {
   let directory: string
@@ -70,7 +70,7 @@ describe('commands whose output fails', () => {
   }
 
   it('a local cluster serves with its output on a full disk', async () => {
-    const port = await freePort()
+    const port = portForUp()
     const shape = ['--meta', '1', '--storage', '1', '--zones', '1', '--console', 'off']
     const up = start('a full disk', ['up', '--dir', 'cluster', '--port', String(port), ...shape])
     const ask = ['ls', '--dir', join(directory, 'cluster')]

@@ -9,7 +9,7 @@ import { connect, type Store } from '../../src/main/index.ts'
 import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
 import { content, sha256 } from '../support/content.ts'
 import { codeOf } from '../support/outcomes.ts'
-import { freePort, type Running, spawnCli, until } from '../support/processes.ts'
+import { portForUp, type Running, spawnCli, until } from '../support/processes.ts'
 import { release030 } from '../support/released.ts'
 import { s3Client } from '../support/s3/requests.ts'
 
@@ -29,7 +29,7 @@ describe('real processes: a cluster of one disk', () => {
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'holdfast-one-disk-'))
     const shape = ['--single', '--secure', '--storage', '1']
-    up = spawnCli(['up', ...shape, '--dir', directory, '--port', String(await freePort())])
+    up = spawnCli(['up', ...shape, '--dir', directory, '--port', String(portForUp())])
     await until('holdfast is ready', () => up.output().includes('holdfast is ready'))
     file = JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as ClusterFile
     ca = file.security?.ca ?? ''

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
-import { freePort, type Running, runCli, spawnCli, until } from '../support/processes.ts'
+import { portForUp, runCli, type Running, spawnCli, until } from '../support/processes.ts'
 
 function isAlive(pid: number): boolean {
   try {
@@ -34,7 +34,7 @@ describe('real processes: holdfast up', () => {
   })
 
   async function up(): Promise<{ started: Running; file: ClusterFile }> {
-    const started = spawnCli(['up', '--dir', directory, '--port', String(await freePort())])
+    const started = spawnCli(['up', '--dir', directory, '--port', String(portForUp())])
     running = started
     await until(
       'holdfast is ready',

@@ -127,7 +127,7 @@ export async function runCli(args: readonly string[], input?: Uint8Array | strin
 
 const given = new Set<number>()
 /** Both ports lie below those that Linux gives to outgoing connections (from 32,768 on), which come and go. */
-const ports = { first: 10_000, count: 21_600 }
+const ports = { first: 10_000, count: 15_000 }
 /** Test files that run side by side take different ones: a port and the one 1000 above it have the same remainder. */
 const lanes = 8
 const lane = Number(process.env['MOCHA_WORKER_ID'] ?? 0) % lanes
@@ -141,6 +141,21 @@ export async function freePort(): Promise<number> {
     given.add(port)
     return port
   }
+}
+
+/** `holdfast up` has the ports above those of `freePort`, in three pairs of thousands. */
+const upPorts = { first: 26_000, pairs: 3, starts: [0, 15, 30] }
+let ups = Math.floor(Math.random() * upPorts.pairs * upPorts.starts.length)
+
+/**
+ * A port for `holdfast up --port`. That command also takes the next ports, some from 80 to 90 above, and each of them plus 1000.
+ * All of those stay in this lane, so that no other test takes one between the check of `up` and the start of its node.
+ */
+export function portForUp(): number {
+  const { first, pairs, starts } = upPorts
+  const turn = ups++
+  const start = starts[Math.floor(turn / pairs) % starts.length] as number
+  return first + 2000 * (turn % pairs) + lane * (1000 / lanes) + start
 }
 
 /** Waits until `condition` gives something else than undefined or false; fails with `what` and the last error. */

@@ -10,7 +10,7 @@ import type { ClusterFile } from '../../../src/main/local/cluster-file.ts'
 import { allow, deny } from '../../core/auth/kit.ts'
 import { aBrowser, checkPage } from '../../support/browser.ts'
 import { ConsoleUser } from '../../support/console-user.ts'
-import { freePort, type Running, spawnCli, until } from '../../support/processes.ts'
+import { portForUp, type Running, spawnCli, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { sendRaw } from '../../support/s3/requests.ts'
 
@@ -24,7 +24,7 @@ requires(aBrowser).describe('real processes: restricted users in the console', (
 
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
-    const up = spawnCli(['up', '--secure', '--dir', directory, '--port', String(await freePort()), '--console', 'off'])
+    const up = spawnCli(['up', '--secure', '--dir', directory, '--port', String(portForUp()), '--console', 'off'])
     started.push(up)
     await until('holdfast is ready', () => up.output().includes('holdfast is ready'))
     const file = JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as ClusterFile

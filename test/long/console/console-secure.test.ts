@@ -13,7 +13,7 @@ import { builtInPolicyNames } from '../../../src/model/access/rules.ts'
 import { aBrowser, type BrowserPage, checkPage, type Opened, openBrowser } from '../../support/browser.ts'
 import { testAuthority } from '../../support/certificates.ts'
 import { expectedRoutes, sampleInput, sampleUrl } from '../../support/console-routes.ts'
-import { freePort, type Running, runCli, spawnCli, until } from '../../support/processes.ts'
+import { portForUp, runCli, type Running, spawnCli, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 
 const MiB = 2 ** 20
@@ -26,7 +26,7 @@ describe('real processes: the console of a secure cluster', () => {
 
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
-    up = spawnCli(['up', '--secure', '--dir', directory, '--port', String(await freePort())])
+    up = spawnCli(['up', '--secure', '--dir', directory, '--port', String(portForUp())])
     await until('holdfast is ready', () => up.output().includes('holdfast is ready'))
     file = JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as ClusterFile
     store = await connect({ dir: directory })

@@ -9,7 +9,7 @@ import { connect, type RoleSettings, type Store } from '../../../src/main/index.
 import { aBrowser, type BrowserPage, checkPage, type Opened, openBrowser } from '../../support/browser.ts'
 import { testAuthority } from '../../support/certificates.ts'
 import { clientId, clientSecret, TestProvider } from '../../support/login/provider.ts'
-import { freePort, type Running, runCli, spawnCli, until } from '../../support/processes.ts'
+import { freePort, portForUp, runCli, type Running, spawnCli, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { sendRaw, signedHeaders } from '../../support/s3/requests.ts'
 import { testMachines, untilReady } from '../../support/server/machines.ts'
@@ -264,7 +264,7 @@ requires(aBrowser).describe('real processes: single sign-on to the console', () 
       '--dir',
       dir,
       '--port',
-      String(await freePort()),
+      String(portForUp()),
       '--s3',
       'off',
       '--console',

@@ -9,7 +9,7 @@ import { expect } from 'chai'
 import { connect } from '../../../src/main/index.ts'
 import type { ClusterFile } from '../../../src/main/local/cluster-file.ts'
 import { aBrowser, checkPage, type Opened, openBrowser } from '../../support/browser.ts'
-import { freePort, type Running, runCli, spawnCli, until } from '../../support/processes.ts'
+import { portForUp, runCli, type Running, spawnCli, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 
 const focused = 'document.activeElement.textContent.trim()'
@@ -23,7 +23,7 @@ requires(aBrowser).describe('real processes: the console in a browser', () => {
 
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
-    const port = await freePort()
+    const port = portForUp()
     // With the console's default port in use, the cluster must still start and serve a console.
     taken = createServer().listen(port + 90, '127.0.0.1')
     up = spawnCli(['up', '--dir', directory, '--port', String(port)])

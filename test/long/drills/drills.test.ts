@@ -10,7 +10,7 @@ import { expect } from 'chai'
 import { scenarios } from '../../../src/drills/scenarios.ts'
 import type { DrillReport } from '../../../src/drills/types.ts'
 import { drillOnTemporaryCluster } from '../../../src/main/drill/runner.ts'
-import { type Ended, freePort, type Running, runCli, runCommand, spawnCli, until } from '../../support/processes.ts'
+import { type Ended, portForUp, runCli, runCommand, type Running, spawnCli, until } from '../../support/processes.ts'
 
 /** Wide tolerances, because the machine may be busy. */
 const tolerances = { responseTime: 5, throughput: 0.9, errorRate: 1, cpu: 1 }
@@ -67,7 +67,7 @@ describe('long: drills', () => {
 
     before(async () => {
       directory = await mkdtemp(join(tmpdir(), 'holdfast-drilled-'))
-      up = spawnCli(['up', '--dir', directory, '--port', String(await freePort()), '--console', 'off'])
+      up = spawnCli(['up', '--dir', directory, '--port', String(portForUp()), '--console', 'off'])
       await until('holdfast is ready', () => up.output().includes('holdfast is ready'), 120_000)
     })
 

@@ -13,7 +13,7 @@ import { promisify } from 'node:util'
 import { expect } from 'chai'
 import { packageVersion } from '../../../src/main/process/package-version.ts'
 import { content, sha256, sha256File } from '../../support/content.ts'
-import { freePort, until } from '../../support/processes.ts'
+import { freePort, portForUp, until } from '../../support/processes.ts'
 
 /** A user's shell has neither this checkout's tools on its PATH nor the variables of the npm that runs the tests. */
 const env = {
@@ -51,7 +51,7 @@ await store.close()
 
 /** Uses `holdfast up`, `put`, `get` and the console from `cwd`, and calls `more` while the cluster runs. */
 async function expectWorking(holdfast: string, cwd: string, more?: () => Promise<void>): Promise<void> {
-  const ports = ['--port', String(await freePort()), '--console', String(await freePort())]
+  const ports = ['--port', String(portForUp()), '--console', String(await freePort())]
   const up = spawn(holdfast, ['up', '--meta', '1', '--storage', '3', ...ports], { cwd, env })
   const ended = once(up, 'close')
   let output = ''

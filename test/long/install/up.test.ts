@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import type { ClusterFile } from '../../../src/main/local/cluster-file.ts'
 import type { ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
-import { freePort, type Running, runCli, spawnCli, until } from '../../support/processes.ts'
+import { portForUp, runCli, type Running, spawnCli, until } from '../../support/processes.ts'
 
 describe('long: holdfast up', () => {
   let directory: string
@@ -28,7 +28,7 @@ describe('long: holdfast up', () => {
 
   it('reports readiness as JSON; without a quorum, status exits with 5 and lists the reachable nodes', async () => {
     const dir = join(directory, 'json')
-    const flags = ['--dir', dir, '--port', String(await freePort()), '--storage', '1', '--json', '--timeout', '50s']
+    const flags = ['--dir', dir, '--port', String(portForUp()), '--storage', '1', '--json', '--timeout', '50s']
     const started = spawnCli(['up', ...flags])
     running = started
     // A restart signal during startup must be harmless.
@@ -71,7 +71,7 @@ describe('long: holdfast up', () => {
       '--timeout',
       '5m',
       '--port',
-      String(await freePort()),
+      String(portForUp()),
     ]
     const read = async () => JSON.parse(await readFile(join(dir, 'cluster.json'), 'utf8')) as ClusterFile
     const start = (): Running => {

@@ -67,7 +67,8 @@ describe('real processes: the alert targets of a server', () => {
       await ok(add(`smtp://me@127.0.0.1:${starttls} ${secret} ${ca}`))
       await machine('a').ok(add(`smtps://me@127.0.0.1:${tls} ${ca}`), `${mailPassword}\r\n`)
       await ok(add(`smtp://127.0.0.1:${starttls}`))
-      await until('three tests have arrived', () => server.mails().length === 3)
+      const tests = () => server.mails().filter(({ subject }) => subject!.includes('test of'))
+      await until('three tests have arrived', () => tests().length === 3)
       expect(await refused(add(`smtp://127.0.0.1:${plain} --mail unknown@example.com`))).to.include('refused unknown@')
     } finally {
       await server.stop()

@@ -1,15 +1,17 @@
-/** The text of an alert, and its forms for each kind of target. Users' text reaches no header and causes no @-mention. */
+/** The text of an alert. Users' text reaches no header and causes no @-mention. */
 
 import type { Alert, IncidentTimes, Observation } from '../../model/alerts/sync.ts'
-import type { AlertFormat } from '../../model/alerts/targets.ts'
 import { adviceOf } from '../../model/health-codes.ts'
 import { formatDate } from '../auth/dates.ts'
-import type { News } from './records.ts'
+import { type News, rankOf } from './records.ts'
+import { type Line, type Paragraph, textOf } from './shorten.ts'
 
 /** A message details this many findings. */
 const detailedMax = 8
 /** An incident belongs to an alert if it was detected at most this long before. */
 const incidentLeadMs = 120_000
+/** The order in which lines stay in a message that must be shortened. */
+const ranks = { head: 0, summary: 1, act: 2, runbook: 3, further: 4, footer: 5, detail: 6 } as const
 
 export interface MessageContext {
   readonly clusterId: string
@@ -24,6 +26,8 @@ export interface MessageContext {
 export interface Message {
   readonly title: string
   readonly text: string
+  /** The lines of `text`. */
+  readonly paragraphs: readonly Paragraph[]
   /** The further fields of the format `json`. */
   readonly fields: Readonly<Record<string, unknown>>
 }
@@ -44,6 +48,7 @@ function distinct(alerts: readonly Alert[]): Alert[] {
 function titleOf({ firing, resolved, effects = [], reason }: News, { clusterId, target }: MessageContext): string {
   const [first, ...others] = distinct(reason === 'resolved' ? resolved : firing)
   const prefix = `[holdfast ${clusterId.slice(0, 8)}]`
+  if (reason === 'removed') return `${prefix} alert target ${target} was removed or replaced`
   if (first === undefined) return `${prefix} test of alert target ${target}`
   const worst = ['critical', 'warning'].find((one) => [...firing, ...effects].some(({ severity }) => severity === one))
   const state = reason === 'firing' ? (worst ?? first.severity) : reason === 'reminder' ? 'still open' : reason
@@ -52,19 +57,46 @@ function titleOf({ firing, resolved, effects = [], reason }: News, { clusterId, 
   return oneLine(`${prefix} ${first.isDrill === true ? 'drill, ' : ''}${state}: ${first.code}${where}${more}`)
 }
 
-function firingLines({ code, severity, sinceMs, summary, isDrill }: Alert): string[] {
+function firingLines({ code, severity, sinceMs, summary, isDrill }: Alert): Line[] {
   const advice = adviceOf(code)
-  const head = [`${code} (${severity}), since ${showTime(sinceMs)}`, summary]
-  if (isDrill === true) return [...head, 'A live drill is running. You get another message if this outlasts it.']
-  if (advice === undefined) return [...head, 'What to do: run `holdfast doctor`.']
+  const head = headLines(`${code} (${severity}), since ${showTime(sinceMs)}`, summary)
+  const act = (text: string): Line[] => [...head, { text, rank: ranks.act }]
+  if (isDrill === true) return act('A live drill is running. You get another message if this outlasts it.')
+  if (advice === undefined) return act('What to do: run `holdfast doctor`.')
   const topic = advice.page.replace('.md', '').replace('#', '/')
-  const steps = [`Check: ${advice.check}`, `What to do: ${advice.act}`, `Done when: ${advice.verify}`]
-  return [...head, ...steps, `Runbook: \`holdfast help ${topic}\``]
+  return [
+    ...head,
+    { text: `Check: ${advice.check}`, rank: ranks.detail },
+    { text: `What to do: ${advice.act}`, rank: ranks.act },
+    { text: `Done when: ${advice.verify}`, rank: ranks.detail },
+    { text: `Runbook: \`holdfast help ${topic}\``, rank: ranks.runbook },
+  ]
 }
 
-function resolvedLines({ code, sinceMs, endedMs, summary }: Alert): string[] {
+function resolvedLines({ code, sinceMs, endedMs, summary }: Alert): Line[] {
   const end = endedMs === undefined ? '' : ` and ended ${showTime(endedMs)}`
-  return [`Resolved: ${code}, which began ${showTime(sinceMs)}${end}`, `It was: ${summary}`]
+  return headLines(`Resolved: ${code}, which began ${showTime(sinceMs)}${end}`, `It was: ${summary}`)
+}
+
+function headLines(head: string, summary: string): Line[] {
+  return [
+    { text: head, rank: ranks.head },
+    { text: summary, rank: ranks.summary, isCuttable: true },
+  ]
+}
+
+/** The first finding is the reason for the message, so its facts precede those of the others. */
+function leading(lines: Paragraph): Paragraph {
+  return lines.map((line) => (line.rank < ranks.detail ? { ...line, rank: line.rank - ranks.detail } : line))
+}
+
+function openingOf({ reason }: News, target: string): Paragraph {
+  const removal = [
+    `The alert target ${target} was removed or replaced. This is the last message with its old settings.`,
+    'If your team did not do that, replace the admin keys and add the target again. The audit log names the user.',
+  ]
+  const test = [`This is a test. Alerts of this cluster reach the target ${target}.`]
+  return (reason === 'removed' ? removal : reason === 'test' ? test : []).map((text) => ({ text, rank: ranks.head }))
 }
 
 function incidentLine({ id, title, lastGoodMs, detectedMs, wholeMs }: IncidentTimes): string {
@@ -82,23 +114,27 @@ export function composeMessage(news: News, context: MessageContext): Message {
   const incidents = observation?.incidents.filter(({ detectedMs }) => detectedMs >= beganMs - incidentLeadMs) ?? []
   const [firing, resolved] = [distinct(news.firing).map(firingLines), distinct(news.resolved).map(resolvedLines)]
   const findings = news.reason === 'resolved' ? [...resolved, ...firing] : [...firing, ...resolved]
+  const effects = (news.effects ?? []).toSorted((a, b) => rankOf(b) - rankOf(a)).slice(0, detailedMax)
   const paragraphs = [
-    news.reason === 'test' ? [`This is a test. Alerts of this cluster reach the target ${target}.`] : [],
-    ...findings.slice(0, detailedMax),
-    findings.slice(detailedMax).map(([head = '']) => head),
-    (news.effects ?? [])
-      .slice(0, detailedMax)
-      .map(({ code, severity, summary }) => `Also ${code} (${severity}): ${summary}`),
-    incidents.map(incidentLine),
+    openingOf(news, target),
+    ...findings.slice(0, detailedMax).map((lines, at) => (at === 0 ? leading(lines) : lines)),
+    findings.slice(detailedMax).flatMap(([head]) => (head ? { ...head, rank: ranks.further } : [])),
+    effects.map(({ code, severity, summary }) => ({
+      text: `Also ${code} (${severity}): ${summary}`,
+      rank: severity === 'critical' ? ranks.head : ranks.further,
+      isCuttable: true,
+    })),
+    incidents.map((incident) => ({ text: incidentLine(incident), rank: ranks.detail })),
     [
       ...(observation === undefined ? [] : [`Status: ${observation.summary}`]),
       ...(consoleUrl ? [`Console: ${consoleUrl}/`] : []),
       `Sent by machine ${machine} of cluster ${clusterId} at ${showTime(wallMs)}.`,
-    ],
-  ]
+    ].map((text) => ({ text, rank: ranks.footer, isCuttable: true })),
+  ].map((lines: Paragraph) => lines.map((line) => ({ ...line, text: oneLine(line.text) })))
   return {
     title: titleOf(news, context),
-    text: paragraphs.flatMap((lines) => lines.map(oneLine).join('\n') || []).join('\n\n'),
+    text: textOf(paragraphs),
+    paragraphs,
     fields: {
       status: news.reason,
       clusterId,
@@ -110,16 +146,4 @@ export function composeMessage(news: News, context: MessageContext): Message {
       incidents,
     },
   }
-}
-
-/** Slack makes mentions from angle brackets. Services that copy its format also make them from a plain `@`. */
-function slackText(text: string): string {
-  return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('@', '@\u200b')
-}
-
-export function bodyOf(format: AlertFormat, { title, text, fields }: Message): { type: string; body: string } {
-  const whole = `${title}\n\n${text}\n`
-  if (format === 'text') return { type: 'text/plain; charset=utf-8', body: whole }
-  const value = format === 'slack' ? { text: slackText(whole) } : { title, text, ...fields }
-  return { type: 'application/json', body: JSON.stringify(value) }
 }

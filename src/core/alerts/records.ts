@@ -10,10 +10,11 @@ export interface News {
   readonly resolved: readonly Alert[]
   readonly effects?: readonly Condition[]
   /** What the message is sent for. */
-  readonly reason: 'firing' | 'reminder' | 'resolved' | 'test'
+  readonly reason: 'firing' | 'reminder' | 'resolved' | 'test' | 'removed'
 }
 
 export const testNews: News = { firing: [], resolved: [], reason: 'test' }
+export const removalNews: News = { firing: [], resolved: [], reason: 'removed' }
 
 export function emptyRecord(target: string): DeliveryRecord {
   return { target, deliveries: 0, failures: 0, machine: '', deliveredMs: 0, error: '', open: [], missed: [] }
@@ -25,7 +26,7 @@ export function isNewer(a: DeliveryRecord, b: DeliveryRecord): boolean {
   return difference === 0 ? a.machine > b.machine : difference > 0
 }
 
-function rankOf({ severity }: Alert): number {
+export function rankOf({ severity }: Condition): number {
   return ['notice', 'warning', 'critical'].indexOf(severity)
 }
 
@@ -80,6 +81,7 @@ export function afterDelivery(record: DeliveryRecord, news: News, machine: strin
     deliveredMs: wallMs,
     open: [...without(record.open, told), ...firing],
     missed: without(record.missed, told),
+    ...(news.reason === 'removed' && { knowsRemoval: true }),
   }
 }
 

@@ -94,18 +94,20 @@ export class AlertExchange implements AlertStatus {
     const nowMs = this.#deps.env.clock.monotonicMs()
     const ids = readAlertTable(points.records).targets.map(({ id }) => id)
     const names = points.machines().map(({ name }) => name)
-    for (const id of this.#targets.keys()) if (!ids.includes(id)) this.#targets.delete(id)
     for (const name of this.#restarts.keys()) if (!names.includes(name)) this.#restarts.delete(name)
     this.#restarts.set(machine, { atMs: nowMs, restartMs: request.restartMs })
     const records: DeliveryRecord[] = []
-    for (const record of request.records.filter(({ target }) => ids.includes(target))) {
+    for (const record of request.records) {
       const known = this.#targets.get(record.target)?.record
       if (known === undefined || isNewer(record, known)) this.#targets.set(record.target, { record })
       else if (isNewer(known, record)) records.push(known)
     }
+    // The last removed targets stay, so that only one machine tells each of its removal.
+    const removed = [...this.#targets.keys()].filter((id) => !ids.includes(id))
+    for (const id of removed.slice(0, -alertLimits.targetsMax)) this.#targets.delete(id)
     const wanted = this.#targets.get(request.lease ?? '')
     const isTaken = wanted?.lease !== undefined && wanted.lease.machine !== machine && wanted.lease.untilMs > nowMs
-    // A member that lags may not know the target, and must not keep the machines from sending.
+    // A member that does not know the target must not keep the machines from sending.
     const hasLease = wanted === undefined || !(isTaken || records.includes(wanted.record))
     if (wanted !== undefined && hasLease) wanted.lease = { machine, untilMs: nowMs + leaseMs }
     const restarts = [...this.#restarts].map(([name, { atMs, restartMs }]) => ({

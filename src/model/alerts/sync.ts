@@ -83,6 +83,8 @@ export interface DeliveryRecord {
   readonly open: readonly Alert[]
   /** Not delivered yet. They may have ended since. */
   readonly missed: readonly Alert[]
+  /** The last delivery told the target that it was removed. */
+  readonly knowsRemoval?: boolean
 }
 
 /** What a member knows of the deliveries. */

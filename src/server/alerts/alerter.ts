@@ -7,7 +7,7 @@
 import { withTimeout } from '../../base/async/timeout.ts'
 import { composeMessage } from '../../core/alerts/message.ts'
 import { activeMutes } from '../../core/alerts/mutes.ts'
-import { type News, testNews } from '../../core/alerts/records.ts'
+import { type News, removalNews, testNews } from '../../core/alerts/records.ts'
 import { AlertTracker, type Assessment } from '../../core/alerts/tracker.ts'
 import { timingOf } from '../../model/alerts/code-policy.ts'
 import {
@@ -26,6 +26,7 @@ import { sleep } from '../../sdk/call/scope.ts'
 import { AlertCache, nothingSaved, type SavedAlerts } from './cache.ts'
 import { AlertMembers } from './members.ts'
 import type { AlertEnv, AlertMembership } from './ports.ts'
+import { RemovedTargets } from './removed.ts'
 import { PlannedRestarts } from './restarts.ts'
 import { send, type Sent } from './send.ts'
 import { Target } from './target.ts'
@@ -49,6 +50,7 @@ export class Alerter {
   readonly #cache: AlertCache
   readonly #members: AlertMembers
   readonly #restarts: PlannedRestarts
+  readonly #removed: RemovedTargets
   readonly #startMs: number
   readonly #tracker = new AlertTracker()
   /** By request id. */
@@ -72,9 +74,10 @@ export class Alerter {
     }))
     this.#saved = this.#cache.read()
     this.#restarts = new PlannedRestarts(env.clock, this.#saved.wasStopped)
+    this.#removed = new RemovedTargets(env.clock)
     this.#members = new AlertMembers(
       env,
-      () => ({ records: this.#targets.map(({ record }) => record), restartMs: this.#restarts.ownMs }),
+      () => ({ records: this.#addressed.map(({ record }) => record), restartMs: this.#restarts.ownMs }),
       (reply) => this.#heard(reply),
     )
     this.#use(this.#saved)
@@ -82,6 +85,10 @@ export class Alerter {
 
   get #task(): Task {
     return taskOf(this.#process, 'send alerts')
+  }
+
+  get #addressed(): Target[] {
+    return [...this.#targets, ...this.#removed.untold()]
   }
 
   get #periodMs(): number {
@@ -103,6 +110,7 @@ export class Alerter {
     // Only a machine that had a target before a restore is part of the original cluster.
     const isOriginal = targets.some(({ id, isSuspended }) => isSuspended && this.#targetOf(id) !== undefined)
     const active = targets.filter(({ isSuspended }) => isOriginal || !isSuspended)
+    if (clusterId === this.#saved.clusterId) this.#removed.update(this.#targets, targets)
     this.#use({ ...this.#saved, clusterId, machine, targets: active, mutes })
   }
 
@@ -125,7 +133,7 @@ export class Alerter {
 
   /** A server without a target has no timer and makes no call. */
   #poll(): void {
-    if (this.#targets.length === 0 || this.#stopped !== undefined) return
+    if (this.#addressed.length === 0 || this.#stopped !== undefined) return
     this.#members.poll()
     const periodMs = this.#periodMs
     this.#timer ??= this.#env.clock.after(periodMs, () => {
@@ -157,7 +165,9 @@ export class Alerter {
 
   #heard({ records, restarts, observation }: SyncReply): void {
     this.#restarts.heard(restarts)
-    const adopted = records.filter((record) => this.#targetOf(record.target)?.adopt(record, this.#periodMs))
+    const adopted = records.filter((record) =>
+      this.#addressed.find(({ assigned }) => assigned.id === record.target)?.adopt(record, this.#periodMs),
+    )
     if (adopted.length > 0) this.#cache.saveSoon()
     if (observation === undefined || this.#stopped !== undefined) return
     const { conditions, maintained } = observation
@@ -193,6 +203,8 @@ export class Alerter {
       const news = target.isHeartbeat ? beats && testNews : target.news(assessment)
       if (news) this.#deliverWithLease(target, news).catch((error: unknown) => this.#task.failed(error))
     }
+    for (const target of this.#removed.untold().filter(({ isIdle }) => isIdle))
+      this.#deliverWithLease(target, removalNews).catch((error: unknown) => this.#task.failed(error))
   }
 
   async #deliverWithLease(target: Target, news: News): Promise<void> {
@@ -204,7 +216,7 @@ export class Alerter {
     } finally {
       target.isSending = false
     }
-    await this.#members.tellAll()
+    await this.#members.tellAll([target.record])
   }
 
   #send(target: string, settings: AlertTargetSettings, news: News): Promise<Sent> {

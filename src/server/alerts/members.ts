@@ -95,8 +95,9 @@ export class AlertMembers {
     return this.#leader === address
   }
 
-  async tellAll(): Promise<void> {
-    await Promise.all(this.#addresses.map((address) => this.#call(address, {}, callTimeoutMs)))
+  /** `records` replaces those of the usual request. */
+  async tellAll(records?: SyncRequest['records']): Promise<void> {
+    await Promise.all(this.#addresses.map((address) => this.#call(address, { ...(records && { records }) }, callTimeoutMs)))
   }
 
   /** The first member that answers decides. If none does, a duplicate is better than silence. */

@@ -1,7 +1,8 @@
 /** Sends one message to one target. */
 
 import { utf8 } from '../../base/bytes.ts'
-import { bodyOf, type Message } from '../../core/alerts/message.ts'
+import type { Message } from '../../core/alerts/message.ts'
+import { type Body, bodyOf, mayBeTooLong, refusalOf } from '../../core/alerts/receivers.ts'
 import { alertLimits, type AlertTargetSettings, smtpServerOf } from '../../model/alerts/targets.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { AlertEnv } from './ports.ts'
@@ -28,15 +29,21 @@ async function transmit(
     return { isDelivered: true, error: refused.length === 0 ? '' : `the mail server refused ${refused.join(', ')}` }
   }
   // A heartbeat tells an outside service nothing about the cluster.
-  const { type, body } = format === undefined ? { type: 'text/plain', body: 'ok\n' } : bodyOf(format, message)
+  const bodyFor = (isBrief: boolean): Body =>
+    format === undefined ? { type: 'text/plain', body: 'ok\n' } : bodyOf(format, message, { url, isBrief })
   const poster = env.openPoster({ url, ca })
+  const post = async ({ type, body }: Body): Promise<{ status: number; refusal: string }> => {
+    let answer = ''
+    const headers = { 'content-type': type, 'user-agent': 'holdfast' }
+    const status = await poster.post(headers, utf8(body), signal, (text) => void (answer = text))
+    return { status, refusal: refusalOf(status, answer) }
+  }
   try {
-    const status = await poster.post({ 'content-type': type, 'user-agent': 'holdfast' }, utf8(body), signal)
-    const isDelivered = status >= 200 && status < 300
-    return {
-      isDelivered,
-      error: isDelivered ? '' : `the receiver answered with HTTP status ${status}${poster.via ?? ''}`,
-    }
+    const [usual, brief] = [bodyFor(false), bodyFor(true)]
+    const first = await post(usual)
+    // A receiver with an unknown limit passes the short test, and would then refuse each real alert.
+    const { refusal } = mayBeTooLong(first.status) && brief.body !== usual.body ? await post(brief) : first
+    return { isDelivered: refusal === '', error: refusal && `${refusal}${poster.via ?? ''}` }
   } catch (error) {
     if (signal.aborted) return { isDelivered: false, error: `${noAnswer}${poster.via ?? ''}`.slice(0, errorLengthMax) }
     throw error

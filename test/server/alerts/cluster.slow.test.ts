@@ -3,6 +3,7 @@
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
+import { alertUrl } from '../../../src/sim/alerts/receiver.ts'
 import { type AlertScript, AlertSite } from '../../../src/sim/alerts/site.ts'
 import type { SimServer } from '../../../src/sim/recovery/server.ts'
 import { SimDirectory } from '../../../src/sim/world/directories.ts'
@@ -121,6 +122,26 @@ describe('alerts of a cluster', () => {
       expect(await findings(site)).to.include('holdfast alert resume')
       await site.withStore(({ admin }) => admin.alerts.resume())
       await site.expectMessage(/DELETES_HELD/, 90_000)
+    }))
+
+  it('tell the last target of its removal, once, and not of new settings with the same URL', () =>
+    run(3, async (site) => {
+      await site.withStore(({ admin }) => admin.alerts.add('ops', { url: alertUrl }, { replace: true }))
+      await site.expectMessage(/test of alert target ops/, 0)
+      await site.withStore(({ admin }) => admin.alerts.remove('pulse'))
+      await site.expectSilence(minute)
+      for (const name of ['a', 'b']) site.receiver.blocked.add(name)
+      await site.withStore(({ admin }) => admin.alerts.remove('ops'))
+      expect((await site.expectMessage(/alert target ops was removed/, 2 * minute)).status).to.equal('removed')
+      site.receiver.blocked.clear()
+      await site.expectSilence(6 * minute)
+    }))
+
+  it("do not tell the original's target of its removal from a copy", () =>
+    run(1, async (site) => {
+      await restore(site, site.servers[0]!, ['meta', 'security'])
+      await site.withStore(({ admin }) => admin.alerts.remove('ops'))
+      await site.expectSilence(minute)
     }))
 
   it('are not shown to a caller without the key of a server', () =>

@@ -2,8 +2,9 @@
 
 import { expect } from 'chai'
 import fc from 'fast-check'
-import { bodyOf, composeMessage } from '../../../src/core/alerts/message.ts'
+import { composeMessage } from '../../../src/core/alerts/message.ts'
 import { activeMutes } from '../../../src/core/alerts/mutes.ts'
+import { bodyOf } from '../../../src/core/alerts/receivers.ts'
 import { afterDelivery, emptyRecord, isNewer, newsOf } from '../../../src/core/alerts/records.ts'
 import { AlertTracker } from '../../../src/core/alerts/tracker.ts'
 import { observationOf } from '../../../src/meta/alerts/observe.ts'

@@ -3,7 +3,7 @@
 import { stat } from 'node:fs/promises'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { CallLimits } from '../../sdk/api/types.ts'
-import type { Volume } from '../../sdk/api/volume-types.ts'
+import type { Volume, VolumeExtent } from '../../sdk/api/volume-types.ts'
 import { withSignal } from '../../sdk/call/scope.ts'
 import { exitOfBrokenPipe, ExitWith, type Run } from '../context.ts'
 import { fileError, withoutHoles, writeTarget } from '../data/local/files.ts'
@@ -14,46 +14,88 @@ import { dataRuns, deviceSize } from './raw-image.ts'
 
 const readBytes = 4 * 2 ** 20
 const readsAtOnce = 8
+/** A gap includes less than this of readable data at each end. */
+const gapStepBytes = 64 * 1024
 
 interface Span {
   readonly start: number
   end: number
 }
 
+/** Is told each range that cannot be read, in order. Without it, such a range fails the export. */
+type OnGap = ((offset: number, length: number) => void) | undefined
+/** A number is the length of a gap. */
+type Part = readonly [offset: number, bytes: Uint8Array | number]
+
+function isDamage(error: unknown): error is StoreError {
+  return isStoreError(error) && (error.code === 'DATA_LOST' || error.code === 'CORRUPT')
+}
+
+/** With `onGap`, a range whose index is lost counts as data, so that its reads find what is left. */
+async function* extentsOf(volume: Volume, limits: CallLimits, onGap: OnGap): AsyncGenerator<VolumeExtent> {
+  for (let [mapped, windowBytes] = [0, volume.size]; mapped < volume.size; ) {
+    const length = Math.min(windowBytes, volume.size - mapped)
+    let extents: VolumeExtent[]
+    try {
+      extents = await volume.extents(mapped, length, limits)
+      windowBytes = Math.min(2 * windowBytes, volume.size)
+    } catch (error) {
+      if (onGap === undefined || !isDamage(error)) throw error
+      extents = length > readBytes ? [] : [{ offset: mapped, length, isData: true }]
+      windowBytes = readBytes
+    }
+    for (const extent of extents) mapped = extent.offset + extent.length
+    yield* extents
+  }
+}
+
 /** Ranges of at most `readBytes` that cover all data. They include small holes, so scattered data needs few reads. */
-async function* dataSpans(volume: Volume, limits: CallLimits): AsyncGenerator<Span> {
+async function* dataSpans(extents: AsyncIterable<VolumeExtent>): AsyncGenerator<Span> {
   let span: Span | undefined
-  for (let mapped = 0; mapped < volume.size; ) {
-    for (const { offset, length, isData } of await volume.extents(mapped, volume.size - mapped, limits)) {
-      mapped = offset + length
-      for (let at = offset; isData && at < mapped; at = span.end) {
-        if (span === undefined || at >= span.start + readBytes) {
-          if (span !== undefined) yield span
-          span = { start: at, end: at }
-        }
-        span.end = Math.min(mapped, span.start + readBytes)
+  for await (const { offset, length, isData } of extents) {
+    for (let at = offset; isData && at < offset + length; at = span.end) {
+      if (span === undefined || at >= span.start + readBytes) {
+        if (span !== undefined) yield span
+        span = { start: at, end: at }
       }
+      span.end = Math.min(offset + length, span.start + readBytes)
     }
   }
   if (span !== undefined) yield span
 }
 
-/** Yields the spans' bytes in order, with several reads in flight. */
-async function* readSpans(volume: Volume, limits: CallLimits): AsyncGenerator<readonly [number, Uint8Array]> {
-  const reads: Promise<readonly [number, Uint8Array]>[] = []
-  for await (const { start, end } of dataSpans(volume, limits)) {
-    const read = volume.read(start, end - start, limits).then((bytes) => [start, bytes] as const)
+async function readSpan(volume: Volume, { start, end }: Span, limits: CallLimits, onGap: OnGap): Promise<Part[]> {
+  try {
+    return [[start, await volume.read(start, end - start, limits)]]
+  } catch (error) {
+    if (onGap === undefined || !isDamage(error)) throw error
+    if (end - start <= gapStepBytes) return [[start, end - start]]
+    const steps: Span[] = []
+    for (let at = start; at < end; at += gapStepBytes) steps.push({ start: at, end: Math.min(end, at + gapStepBytes) })
+    return (await Promise.all(steps.map((step) => readSpan(volume, step, limits, onGap)))).flat()
+  }
+}
+
+/** Yields the spans' parts in order, with several reads in flight. */
+async function* readSpans(volume: Volume, limits: CallLimits, onGap: OnGap): AsyncGenerator<Part> {
+  const reads: Promise<Part[]>[] = []
+  for await (const span of dataSpans(extentsOf(volume, limits, onGap))) {
+    const read = readSpan(volume, span, limits, onGap)
     // A failure is thrown in its turn, or not at all if the export ends before that.
     read.catch(() => undefined)
     reads.push(read)
-    if (reads.length === readsAtOnce) yield* reads.splice(0, 1)
+    if (reads.length === readsAtOnce) yield* (await reads.shift()) ?? []
   }
-  yield* reads
+  for (const read of reads) yield* await read
 }
 
-async function* imagePieces(volume: Volume, limits: CallLimits): AsyncGenerator<Piece> {
+async function* imagePieces(volume: Volume, limits: CallLimits, onGap: OnGap): AsyncGenerator<Piece> {
   let position = 0
-  for await (const [offset, bytes] of readSpans(volume, limits)) {
+  for await (const [offset, bytes] of readSpans(volume, limits, onGap)) {
+    if (typeof bytes === 'number') {
+      onGap?.(offset, bytes)
+      continue
+    }
     for (const [start, end] of dataRuns(bytes)) {
       if (offset + start > position) yield { holeBytes: offset + start - position }
       yield bytes.subarray(start, end)
@@ -88,11 +130,11 @@ async function writeStdout({ surroundings, limits }: Run, pieces: AsyncIterable<
 }
 
 /** Exports to the file or device `path`, or to stdout for "-". Returns the number of bytes outside holes. */
-export async function exportImage(run: Run, volume: Volume, path: string): Promise<number> {
+export async function exportImage(run: Run, volume: Volume, path: string, onGap?: OnGap): Promise<number> {
   const progress = run.progress(`export ${volume.name}`, volume.size)
   let dataBytes = 0
   async function* counted(): AsyncGenerator<Piece> {
-    for await (const piece of imagePieces(volume, run.limits)) {
+    for await (const piece of imagePieces(volume, run.limits, onGap)) {
       yield piece
       if (piece instanceof Uint8Array) dataBytes += piece.length
       progress.add(piece instanceof Uint8Array ? piece.length : piece.holeBytes)

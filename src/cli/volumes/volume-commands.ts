@@ -13,6 +13,7 @@ import { localPlace } from '../data/places.ts'
 import { examples, showBytes, showName } from '../format.ts'
 import { type PutFlags, putOptions } from '../put-options.ts'
 import { exportImage } from './export-image.ts'
+import { ExportLosses } from './export-losses.ts'
 import { importImage } from './import-image.ts'
 import { showVolume, showVolumes } from './tables.ts'
 
@@ -140,10 +141,10 @@ function addCopies(parent: Command, surroundings: Surroundings): void {
     )
 }
 
-async function exportVolume(run: Run, name: string, path: string): Promise<void> {
+async function exportVolume(run: Run, name: string, path: string, losses?: ExportLosses): Promise<void> {
   const client = `holdfast volume export on ${hostname()}, pid ${process.pid}`.slice(0, volumeLimits.clientCharsMax)
   const volume = await run.store.volumes
-    .open(name, { ...run.limits, mode: 'read-only', client, keep: true })
+    .open(name, { ...run.limits, mode: 'read-only', client, keep: true, onLostFlush: losses?.addFlush })
     .catch(async (error: unknown) => {
       if (!isAttached(error)) throw error
       const { attachment } = await run.store.volumes.info(name, run.limits)
@@ -152,11 +153,17 @@ async function exportVolume(run: Run, name: string, path: string): Promise<void>
       throw reworded(error, `volume ${name} is attached${to}: ${advice}`)
     })
   // `runWithStore` closes the volume with the store.
-  const dataBytes = await exportImage(run, volume, path)
-  if (path === '-') return
+  const dataBytes = await exportImage(run, volume, path, losses?.addGap).finally(() => losses?.end())
   const { size } = volume
   const text = `exported ${name} to ${showPath(path)}  ${showBytes(size)}, ${showBytes(dataBytes)} of data`
-  run.result({ name, file: path, size, dataBytes }, text)
+  if (path !== '-') run.result({ name, file: path, size, dataBytes, ...losses?.fields }, text)
+  losses?.requireNone()
+}
+
+function withSkipAdvice(error: unknown): never {
+  // A volume whose own records are damaged cannot be opened with the flag either.
+  if (!isStoreError(error) || error.code !== 'DATA_LOST') throw error
+  throw reworded(error, `${error.message}. To export the rest and list the gaps, add --skip-damaged`)
 }
 
 function addTransfers(parent: Command, surroundings: Surroundings): void {
@@ -183,17 +190,22 @@ function addTransfers(parent: Command, surroundings: Surroundings): void {
     })
   withCommon(parent.command('export <name> <file>'))
     .description('write a snapshot or a detached volume to a sparse raw image, a block device or stdout (-)')
+    .option('--skip-damaged', 'write zeros for data that is lost, list those gaps, and then fail with DATA_LOST')
     .addHelpText(
       'after',
       examples('holdfast volume export vm1@monday vm1.raw', 'holdfast volume export vm1@monday - | zstd > vm1.raw.zst'),
     )
-    .action((name: string, file: string, flags: CommonOptions) => {
+    .action((name: string, file: string, flags: CommonOptions & { readonly skipDamaged?: boolean }) => {
       checkVolumeName(name)
       const path = localPlace(file).text
       if (flags.json === true && path === '-') {
         throw new StoreError('USAGE', '--json and "-" both want stdout: name a file')
       }
-      return runWithStore(surroundings, flags, (run) => exportVolume(run, name, path))
+      return runWithStore(surroundings, flags, (run) =>
+        flags.skipDamaged === true
+          ? exportVolume(run, name, path, new ExportLosses(surroundings))
+          : exportVolume(run, name, path).catch(withSkipAdvice),
+      )
     })
 }
 

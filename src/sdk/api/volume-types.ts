@@ -56,6 +56,11 @@ export interface OpenVolumeOptions extends CallLimits {
   readonly mode?: AttachMode | undefined
   /** Attaches even if another client has the volume. That client can then commit nothing, and loses its unflushed writes. */
   readonly takeOver?: boolean | undefined
+  /**
+   * Only for `read-only`: opens the volume even if the log record of a flush is lost, and is told that record's size. The
+   * ranges that the flush wrote are unknown, and read as they were before it.
+   */
+  readonly onLostFlush?: ((bytes: number) => void) | undefined
   /** Shown as `attachment.client`; at most 200 characters. */
   readonly client?: string | undefined
 }

@@ -55,8 +55,10 @@ export async function attach(
   const found = await readRecords(env, name, signal)
   checkReady(found)
   const mode = options.mode ?? (found.head.readOnly ? 'read-only' : 'write-back')
+  const { onLostFlush } = options
   if (found.head.readOnly) {
-    if (mode === 'read-only') return load(env, found, { mode, token: undefined, keeps: options.keep === true }, signal)
+    if (mode === 'read-only')
+      return load(env, found, { mode, token: undefined, keeps: options.keep === true, onLostFlush }, signal)
     const details = { reason: 'read-only' } as const
     throw new StoreError('CONDITION_FAILED', `snapshot ${name} is read-only: clone it to write`, { details })
   }
@@ -74,7 +76,7 @@ export async function attach(
       }
       return { writer: token, attachment }
     })
-    return await env.buffer.whileOpening(() => load(env, records, { mode, token }, signal))
+    return await env.buffer.whileOpening(() => load(env, records, { mode, token, onLostFlush }, signal))
   } catch (error) {
     // This client wrote nothing. An earlier unclean end stays on record.
     const scope = new Scope(env.clock, { timeoutMs: 2_000 }, `detach volume ${name}`)
@@ -87,11 +89,17 @@ export async function attach(
   }
 }
 
+interface LoadOptions extends Pick<OpenVolumeOptions, 'onLostFlush'> {
+  readonly mode: AttachMode
+  readonly token: string | undefined
+  readonly keeps?: boolean
+}
+
 /** Opens a volume whose writer is `token`, or a snapshot. `signal` applies only to the opening. */
 export async function load(
   env: EngineEnv,
   records: VolumeRecords,
-  { mode, token, keeps }: { readonly mode: AttachMode; readonly token: string | undefined; readonly keeps?: boolean },
+  { mode, token, keeps, onLostFlush }: LoadOptions,
   signal: AbortSignal,
 ): Promise<OpenVolume> {
   const { name, head } = records
@@ -111,7 +119,7 @@ export async function load(
     checkListing(records, listing)
     state.load(listing)
     state.writesPageSums = mode !== 'read-only' && (await env.objects.reaches(pageSumsVersion, scope.signal))
-    await (mode === 'read-only' ? stackLog(state) : Promise.all([replayLog(state), state.space.refresh()]))
+    await (mode === 'read-only' ? stackLog(state, onLostFlush) : Promise.all([replayLog(state), state.space.refresh()]))
     throwIfAborted(scope.signal)
     return new OpenVolume({ state, size: head.size, mode, scope, retry, writer })
   } catch (error) {

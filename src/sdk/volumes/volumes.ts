@@ -47,7 +47,9 @@ function checkSize(size: unknown): void {
   if (size < 1 || size > volumeLimits.sizeMax) refuse(`a volume cannot have ${size} bytes: use 1 byte to 64 TiB`)
 }
 
-function checkOpenOptions({ mode, client = '' }: OpenVolumeOptions): void {
+function checkOpenOptions({ mode, client = '', onLostFlush }: OpenVolumeOptions): void {
+  if (onLostFlush !== undefined && (typeof onLostFlush !== 'function' || mode !== 'read-only'))
+    refuse('onLostFlush must be a function, and needs the mode read-only')
   if (mode !== undefined && !attachModes.includes(mode)) {
     refuse(`mode ${JSON.stringify(mode)} is unknown: use ${attachModes.join(', ')}`)
   }

@@ -18,6 +18,7 @@ import { MemoryScratch } from '../../../src/sim/archive/fakes.ts'
 import { History } from '../../../src/sim/check/history.ts'
 import { Invariants } from '../../../src/sim/check/invariants.ts'
 import { checkSummaries } from '../../../src/sim/check/summaries.ts'
+import type { SimContext } from '../../../src/sim/cluster/context.ts'
 import { calmTimers, metaAddress, metaConfig } from '../../../src/sim/cluster/meta-config.ts'
 import { MetaHost } from '../../../src/sim/cluster/meta-host.ts'
 import type { RealDisk } from '../../../src/sim/cluster/real-disk.ts'
@@ -37,11 +38,14 @@ interface Layout {
   readonly seed?: number
   /** The cluster whose archive is restored. */
   readonly from?: Rig
+  /** For chunks above 512 KiB. */
+  readonly diskSizes?: SimContext['diskSizes']
 }
 
 export class Rig extends SimRun {
   readonly net: SimNet = new SimNet(this.world, this.random.fork('net'), netFaults)
   readonly scrubs = false
+  readonly diskSizes: SimContext['diskSizes']
   readonly invariants: Invariants
   readonly metas: MetaHost[]
   readonly nodes: RealStorageHost[]
@@ -58,9 +62,10 @@ export class Rig extends SimRun {
   readonly #isRestored: boolean
   #image: Image | undefined
 
-  constructor({ nodes, metas = 1, seed = 1, from }: Layout, script: (rig: Rig) => Promise<void>) {
+  constructor({ nodes, metas = 1, seed = 1, from, diskSizes }: Layout, script: (rig: Rig) => Promise<void>) {
     super({ seed, turns, chaosMs: 0, healMs: 0 })
     this.#script = script
+    this.diskSizes = diskSizes ?? from?.diskSizes
     this.#isRestored = from !== undefined
     this.#image = from && from.#image
     this.objects = new Map(from?.objects)

@@ -194,6 +194,7 @@ describe('holdfast volume', () => {
   it('leaves the old file in place if a read fails', async () => {
     writeFileSync(join(dir, 'image'), sparseImage())
     await ok(`volume import ${dir}/image vm1`)
+    const image = readFileSync(join(dir, 'image'))
     writeFileSync(join(dir, 'image'), 'old')
     const failing = async (): Promise<Store> => {
       const store = await connect()
@@ -207,8 +208,19 @@ describe('holdfast volume', () => {
       }
       return store
     }
-    await fails(`volume export vm1 ${dir}/image`, 'no replica', { connect: failing })
+    await fails(
+      `volume export vm1 ${dir}/image`,
+      'no replica. To export the rest and list the gaps, add --skip-damaged',
+      { connect: failing },
+    )
     expect([readdirSync(dir), readFileSync(join(dir, 'image'), 'utf8')]).to.deep.equal([['image'], 'old'])
+    const { code, out, err } = await run(`volume export vm1 ${dir}/image --skip-damaged --json`, { connect: failing })
+    const { gaps } = JSON.parse(out) as { gaps: { offset: number; length: number }[] }
+    expect([code, gaps[0]?.offset]).to.deep.equal([6, 9 * MiB])
+    for (const { offset, length } of gaps) expect(err).to.include(`gap: ${length} bytes at offset ${offset}`)
+    const rest = readFileSync(join(dir, 'image'))
+    expect(rest.equals(Buffer.concat([image.subarray(0, 9 * MiB)], image.length))).to.equal(true)
+    expect(await json(`volume export vm1 ${dir}/image --skip-damaged`)).to.deep.include({ gaps: [], lostFlushes: 0 })
   })
 
   it('shows the client of an attached volume as text, and exports only a snapshot of it', async () => {

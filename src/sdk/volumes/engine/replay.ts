@@ -4,6 +4,7 @@ import { emptyBytes } from '../../../base/bytes.ts'
 import { zeros } from '../../../core/volume/extents.ts'
 import { decodeIndex } from '../../../core/volume/format.ts'
 import { throwIfAborted } from '../../call/scope.ts'
+import { hasCode } from '../heads.ts'
 import type { Layer } from './layers.ts'
 import type { LogRecord, VolumeState } from './state.ts'
 
@@ -50,12 +51,16 @@ function apply(state: VolumeState, record: LogRecord, bytes: Uint8Array): void {
  * Makes each record a layer of the regions that it changes. A reader could never spill a memory table. This way it keeps
  * only indexes, which the cache bounds.
  */
-export async function stackLog(state: VolumeState): Promise<void> {
+export async function stackLog(state: VolumeState, onLostFlush?: (bytes: number) => void): Promise<void> {
   const located = [...state.log].map(async ({ key, size, sequence }) => {
     const layer: Layer = { key, size, sequence }
-    const { extents } = await state.reader.load(layer)
+    const layout = await state.reader.load(layer).catch((error: unknown) => {
+      if (onLostFlush === undefined || !(hasCode(error, 'DATA_LOST') || hasCode(error, 'CORRUPT'))) throw error
+      onLostFlush(size)
+    })
+    const extents = layout?.extents
     const numbers = new Set<number>()
-    for (let index = 0; index < extents.count; index++) {
+    for (let index = 0; extents !== undefined && index < extents.count; index++) {
       state.split(extents.startAt(index), extents.endAt(index), (number) => numbers.add(number))
     }
     // The volume may fail to open, and then releases only the layers of its regions.

@@ -106,6 +106,8 @@ async function* oneBatch<T>(items: readonly T[]): Batches<T> {
 
 /** A store that refuses or does not answer must not make a version count as lost. */
 function failRead(cause: unknown): never {
-  const { code, message } = asStoreError(cause, 'read the archive')
+  const { code, message, details } = asStoreError(cause, 'read the archive')
+  // The worker then offers the job to the other archivers.
+  if (details.reason === 'wrong-key') throw cause
   throw new StoreError(code === 'DATA_LOST' || code === 'CORRUPT' ? 'DATA_LOST' : 'UNAVAILABLE', message, { cause })
 }

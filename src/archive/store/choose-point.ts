@@ -36,8 +36,12 @@ export function choosePoint({ points, unreadable }: PointList, idOrTime?: string
     )
   }
   const chosen = restorable.findLast((point) => point.image.timeMs <= untilMs)
-  const passed = unreadable.filter(({ storedMs }) => storedMs >= (chosen?.storedMs ?? 0) && storedMs <= untilMs)
-  const needsKey = passed.findLast((point) => point.keyCheck !== undefined)
+  const newer = unreadable.filter(({ storedMs }) => storedMs >= (chosen?.storedMs ?? 0))
+  const passed = newer.filter(({ storedMs }) => storedMs <= untilMs)
+  // A point is stored after its time, so the next one may be meant too, unless a readable one precedes it.
+  const nextMs = restorable.find((point) => point.image.timeMs > untilMs)?.storedMs ?? Infinity
+  const next = newer.filter(({ storedMs }) => storedMs > untilMs && storedMs < nextMs).slice(0, 1)
+  const needsKey = [...next, ...passed].findLast((point) => point.keyCheck !== undefined)
   if (needsKey !== undefined) {
     throw cannotRead(needsKey, chosen && `; to use the older point that this key opens, give --point ${chosen.id}`)
   }

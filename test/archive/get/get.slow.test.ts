@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { expect } from 'chai'
-import { newGetJob } from '../../../src/model/archive/get.ts'
+import { getJobName, newGetJob } from '../../../src/model/archive/get.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { keyOf, newKey } from '../../meta/keys/kit.ts'
@@ -122,6 +122,30 @@ describe('archive get', () => {
       expect(await contentOf(store, 'back')).to.eql(await contentOf(store, 'photos', 'good'))
     }),
   )
+
+  for (const by of ['id', 'time', 'latest'] as const) {
+    it(
+      `passes from a machine without the point's key to one that has it, by ${by}`,
+      onArchive(async (cluster) => {
+        const store = cluster.admin
+        await store.put('photos', 'a', 'content')
+        const put = cluster.archived.put.bind(cluster.archived)
+        cluster.archived.put = (...file) => cluster.sleep(300).then(() => put(...file))
+        const { id, image } = await cluster.point()
+        const wanted = { id, time: new Date(Math.ceil(image.timeMs)).toISOString(), latest: 'latest' }[by]
+        const stop = new AbortController()
+        let keyless: Promise<void> | undefined
+        const { failure } = await cluster.get('photos', 'back', wanted, async () => {
+          keyless = cluster.runArchiver('b', [keyOf(9)], stop.signal)
+          await cluster.sleep(2000)
+          expect((await store.admin.jobs.get(getJobName('back'))).flows[0]?.error).to.include('master key')
+        })
+        stop.abort()
+        await keyless
+        expect([failure, await contentOf(store, 'back')]).to.eql([undefined, await contentOf(store, 'photos')])
+      }),
+    )
+  }
 
   it(
     'refuses with the cause, and changes nothing',

@@ -35,18 +35,28 @@ export class GetCluster extends RingCluster {
     })
   }
 
-  async get(source: string, into: string, point = 'latest'): Promise<GetState & { missing: string[] }> {
-    const [env, { jobs }, stop] = [this.#env, this.admin.admin, new AbortController()]
+  runArchiver(holder: string, masterKeys: readonly Uint8Array[], signal: AbortSignal): Promise<void> {
+    const env = this.#env
     const runner = getRunner({
       env,
-      masterKeys: async () => this.keysOf('m1'),
+      masterKeys: async () => masterKeys,
       openFiles: () => this.archived,
       scratch: () => new MemoryScratch(),
     })
+    return new Supervisor({ env, store: this.admin, holder, runners: { 'archive-get': runner } }).run(signal)
+  }
+
+  /** `before` runs once the job exists, and before the archiver with the keys starts. */
+  async get(
+    source: string,
+    into: string,
+    point = 'latest',
+    before?: () => Promise<void>,
+  ): Promise<GetState & { missing: string[] }> {
+    const [{ jobs }, stop] = [this.admin.admin, new AbortController()]
     let job = await jobs.create(newGetJob(into, { archive: 'main', point, source, isVolume: false }))
-    const running = new Supervisor({ env, store: this.admin, holder: 'a', runners: { 'archive-get': runner } }).run(
-      stop.signal,
-    )
+    await before?.()
+    const running = this.runArchiver('a', this.keysOf('m1'), stop.signal)
     for (let polls = 0; !job.paused; polls++) {
       if (polls > 300) throw new Error(`the job does not end: ${job.flows[0]?.error}`)
       job = await this.sleep(50).then(() => jobs.get(getJobName(into)))

@@ -1,6 +1,6 @@
 /** An open archive: its points, tables and packs (docs/formats/archive.md). */
 
-import type { FileRef } from '../core/archive/records.ts'
+import type { FileRef, PackUse } from '../core/archive/records.ts'
 import type { PageChunk } from '../core/meta/schema/records.ts'
 import type { AffectedObjects, PointSummary } from '../model/archive/points.ts'
 import type { StoreError } from '../model/errors.ts'
@@ -88,6 +88,8 @@ export interface Archive {
   tableFiles(point: Point): Promise<FileRef[]>
   /** The names of all files that these points need, their own included. A name may repeat. */
   filesOf(points: readonly Point[]): Batches<string>
+  /** The packs that these points need. A pack may repeat. */
+  packsOf(points: readonly Point[]): Batches<PackUse>
   /** Resolves to false if a lock keeps the point. */
   removePoint(point: Point): Promise<boolean>
   /**

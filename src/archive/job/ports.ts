@@ -20,6 +20,8 @@ export interface RehearsalRequest {
   readonly onCursor: (cursor: string) => void
   /** Bytes for each second. 0: no limit. */
   readonly rate: number
+  /** Of the packs that are due. The next rehearsal continues with the others. */
+  readonly readBytesMax: number
   readonly onProgress: (count: Omit<WorkCount, 'work'>) => void
   readonly signal: AbortSignal
 }

@@ -1,7 +1,8 @@
 /** Runs the job of an archive: connects each scheduled task to the store. */
 
 import { isPostdated } from '../../core/meta/time/hold.ts'
-import { isDataFile } from '../../core/archive/names.ts'
+import { damagedPointsOf } from '../../core/archive/damage.ts'
+import { folders, isDataFile } from '../../core/archive/names.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import {
   type ArchiveAccess,
@@ -11,6 +12,7 @@ import {
   parsedObject,
 } from '../../model/archive/spec.ts'
 import { archiveNotes, type RehearsalReport } from '../../model/archive/state.ts'
+import { rehearsalAllowance } from '../../model/archive/traffic.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { jobLimits } from '../../model/replication/jobs.ts'
 import { claimArchive } from '../../replication/archive/owner.ts'
@@ -19,6 +21,7 @@ import { throwIfAborted } from '../../sdk/call/scope.ts'
 import { prune } from '../prune/prune.ts'
 import { refillLost, RefillMemory } from '../refill/refill.ts'
 import { makePoint } from '../run/make-point.ts'
+import { findDamage } from '../store/damaged-points.ts'
 import { wrongKey } from '../store/keys.ts'
 import { openArchive } from '../store/open.ts'
 import type { Archive, ListedPoint, PointList } from '../types.ts'
@@ -28,6 +31,8 @@ import { onlyAddsRequests } from './requests.ts'
 import { Scheduler, type TaskBodies, type TaskContext } from './scheduler.ts'
 
 const nothingRead = { readBytes: 0, shareRead: 0, tookMs: 0, fullRestoreMs: null, damagedFiles: [] }
+/** Each is downloaded again every day, to notice a repair at the store. */
+const damagedPacksMax = 16
 
 function restorable({ points, unreadable }: PointList): ListedPoint[] {
   const check = points.length === 0 ? unreadable.findLast(({ keyCheck }) => keyCheck)?.keyCheck : undefined
@@ -104,6 +109,7 @@ class ArchiveTasks implements TaskBodies {
       const { missingFiles, stopped } = await prune(this.#ports.env, { ...options, graceMs: this.#ports.pruneGraceMs })
       await this.#noteDamage(context, missingFiles)
       await this.#list(archive, context)
+      await this.#markPoints(archive, context)
       // A rule can be added at any time. The check comes last, so that it stops no pruning.
       await archive.files.checkLifecycle()
       if (stopped !== undefined) throw new StoreError('CONDITION_FAILED', stopped)
@@ -127,7 +133,19 @@ class ArchiveTasks implements TaskBodies {
       if (point === undefined) return without('failed', 'the store has no readable point: run "holdfast archive run"')
       this.#rehearsing = point.id
       const onCursor = (next: string): void => context.update({ rehearsalCursor: next })
-      const request = { access: this.#access, rate: this.#spec.rate, point, cursor, onCursor, onProgress, signal }
+      const { timeMs } = await this.#run.store.admin.clockStatus({ signal })
+      const readBytesMax = rehearsalAllowance(this.#spec, timeMs - (context.state().rehearsalStartMs ?? Number.NaN))
+      context.update({ rehearsalStartMs: timeMs })
+      const request = {
+        access: this.#access,
+        rate: this.#spec.rate,
+        readBytesMax,
+        point,
+        cursor,
+        onCursor,
+        onProgress,
+        signal,
+      }
       const { env, rehearse } = this.#ports
       if (rehearse === undefined) return without('skipped', 'this archiver cannot rehearse')
       // The operator has one key, not all those of this machine. The listing finds the earlier ones.
@@ -142,12 +160,16 @@ class ArchiveTasks implements TaskBodies {
     throwIfAborted(signal)
     const { damagedFiles, cursor: rehearsalCursor, ...result } = report
     await this.#noteDamage(context, damagedFiles)
+    // The next pruning repeats this, and reports a store that fails.
+    await this.#using(context, 'read', (archive) => this.#markPoints(archive, context)).catch(() => undefined)
+    throwIfAborted(signal)
     const rehearsal = {
       ...result,
       cause: result.cause.slice(0, jobLimits.noteBytesMax),
       timeMs: (await this.#run.store.admin.clockStatus({ signal })).timeMs,
       damagedFiles: damagedFiles.length,
       pointBytes: point?.image.bytes ?? 0,
+      damagedPoints: context.state().damagedPoints?.count,
     }
     context.update({ rehearsal, rehearsalCursor, ...(result.outcome === 'passed' && { proven: rehearsal }) })
     this.#rehearsing = undefined
@@ -197,10 +219,27 @@ class ArchiveTasks implements TaskBodies {
     }
   }
 
-  async #noteDamage({ update, signal }: TaskContext, names: readonly string[]): Promise<void> {
+  async #noteDamage({ state, update, signal }: TaskContext, names: readonly string[]): Promise<void> {
+    const packs = names.filter((name) => isDataFile(name) && name.startsWith(folders.packs))
+    if (packs.length > 0)
+      update({ damagedPacks: [...new Set([...(state().damagedPacks ?? []), ...packs])].slice(-damagedPacksMax) })
     const entries = this.#spec.readOnly ? [] : names.filter(isDataFile).map((key) => ({ key }))
     await saveNotes(this.#run, archiveNotes.damagedFiles, 'addNotes', entries)
     if (entries.length > 0) update({ damagedMs: (await this.#run.store.admin.clockStatus({ signal })).timeMs })
+  }
+
+  /** A rehearsal proves only the newest point, and a new point replaces a lost file only for itself. */
+  async #markPoints(archive: Archive, { state, update }: TaskContext): Promise<void> {
+    const points = restorable(await archive.points())
+    const before = state().damagedPacks ?? []
+    const damage = await findDamage(archive, points, before)
+    update({
+      damagedPoints: damagedPointsOf(points, damage.points),
+      // Another task may have added a pack meanwhile.
+      damagedPacks: (state().damagedPacks ?? []).filter(
+        (name) => !before.includes(name) || damage.suspects.includes(name),
+      ),
+    })
   }
 
   /** The status shows only what the store lists, so it also notices points that have vanished. */

@@ -1,19 +1,14 @@
 /**
  * Reads the files of a point that are due. The random name of a file gives it a fixed time in each cycle. So a late
- * rehearsal catches up, and a repeated one reads little.
+ * rehearsal catches up, and a repeated one reads little. The limit of the traffic lengthens the cycle.
  */
 
 import { folders } from '../../core/archive/names.ts'
 import { decodePack } from '../../core/archive/records.ts'
-import { rehearsalEveryMs } from '../../core/archive/schedule.ts'
+import { cycleMs, readBytesMin, rehearsalEveryMs } from '../../model/archive/traffic.ts'
 import { sleep, throwIfAborted } from '../../sdk/call/scope.ts'
 import type { RehearsalRequest } from '../job/ports.ts'
 import type { ArchiveEnv, FileRef } from '../types.ts'
-
-/** With a week until the next rehearsal, this leaves 6 of 90 days for delays. */
-const cycleMs = 11 * rehearsalEveryMs
-/** A smaller archive is read whole. */
-const readBytesMin = 256 * 2 ** 20
 
 export interface Findings {
   /** Of live chunks. */
@@ -29,12 +24,14 @@ function phaseMsOf({ name }: FileRef): number {
   return Math.floor((Number.parseInt(digits, 16) / 2 ** 32) * cycleMs)
 }
 
-/** The cursor is the store's time up to which all files were read. */
-function spanMsOf({ cursor, point }: RehearsalRequest, nowMs: number): number {
+/** The times of the files that are due. The cursor is the store's time up to which all files were read. */
+function windowOf({ cursor, point }: RehearsalRequest, nowMs: number): [fromMs: number, toMs: number] {
   const sinceMs = cursor === '' ? rehearsalEveryMs : nowMs - Number(cursor)
   // After the store's clock was set far back, it is unknown which files are due.
-  if (!(sinceMs > -rehearsalEveryMs)) return cycleMs
-  return Math.min(cycleMs, Math.max(sinceMs, Math.ceil((cycleMs * readBytesMin) / point.image.bytes)))
+  if (!(sinceMs > -rehearsalEveryMs)) return [nowMs - cycleMs, nowMs]
+  // All files are due. They keep their order, or limited rehearsals would read the same ones in each cycle.
+  if (sinceMs > cycleMs) return [nowMs - cycleMs - (sinceMs % cycleMs), nowMs - (sinceMs % cycleMs)]
+  return [nowMs - Math.min(cycleMs, Math.max(sinceMs, Math.ceil((cycleMs * readBytesMin) / point.image.bytes))), nowMs]
 }
 
 export async function scrub(
@@ -42,13 +39,15 @@ export async function scrub(
   request: RehearsalRequest,
   found: Findings,
 ): Promise<void> {
-  const { archive, point, rate, signal } = request
+  const { archive, point, rate, readBytesMax, signal } = request
   const nowMs = Math.floor(await archive.files.nowMs())
-  const fromMs = nowMs - spanMsOf(request, nowMs)
-  const total = Math.round((point.image.bytes * (nowMs - fromMs)) / cycleMs)
+  const [fromMs, toMs] = windowOf(request, nowMs)
+  const total = Math.round(Math.min(readBytesMax, (point.image.bytes * (toMs - fromMs)) / cycleMs))
+  const isDue = (dueMs: number): boolean => fromMs <= dueMs && dueMs < toMs
+  let packBytes = 0
   const read = async (file: FileRef, cycleStartMs: number, usedBytes: number): Promise<void> => {
     const dueMs = cycleStartMs + phaseMsOf(file)
-    if (dueMs < fromMs || dueMs >= nowMs) return
+    if (!isDue(dueMs)) return
     throwIfAborted(signal)
     const startedMs = clock.monotonicMs()
     if (!(await archive.verify(file))) found.onDamage(file.name)
@@ -60,10 +59,16 @@ export async function scrub(
     if (rate > 0) await sleep(clock, Math.max(0, startedMs + (1000 * file.bytes) / rate - clock.monotonicMs()), signal)
   }
   const tableFiles = await archive.tableFiles(point)
-  for (let startMs = Math.floor(fromMs / cycleMs) * cycleMs; startMs < nowMs; startMs += cycleMs) {
+  for (let startMs = Math.floor(fromMs / cycleMs) * cycleMs; startMs < toMs; startMs += cycleMs) {
     for (const file of tableFiles) await read(file, startMs, 0)
     for await (const batch of archive.table(point.packs).scan()) {
-      for (const { pack, usedBytes } of batch.map(decodePack)) await read(pack, startMs, usedBytes)
+      for (const { pack, usedBytes } of batch.map(decodePack)) {
+        const dueMs = startMs + phaseMsOf(pack)
+        if (!isDue(dueMs)) continue
+        if (packBytes > 0 && packBytes + pack.bytes > readBytesMax) return void (found.cursor = String(dueMs))
+        packBytes += pack.bytes
+        await read(pack, startMs, usedBytes)
+      }
     }
   }
   found.cursor = String(nowMs)

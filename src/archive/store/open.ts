@@ -1,7 +1,7 @@
 /** Opens an archive. Opening reads nothing: earlier master keys become known with the first `points()`. */
 
 import { copiesOf, folders, pointName } from '../../core/archive/names.ts'
-import { decodePack } from '../../core/archive/records.ts'
+import { decodePack, type PackUse } from '../../core/archive/records.ts'
 import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import type { Scratch } from '../../ports/archive/scratch.ts'
 import { union, withoutTombstones } from '../table/merge.ts'
@@ -41,12 +41,16 @@ async function* filesOf(reader: TableReader, points: readonly Point[]): Batches<
       seen.add(run.name)
     }
   }
+  for await (const batch of packsOf(reader, points)) yield batch.map(({ pack }) => pack.name)
+}
+
+async function* packsOf(reader: TableReader, points: readonly Point[]): Batches<PackUse> {
   const tables = points.map(({ packs }) => packs)
   // One oldest run at a time, because each open run holds a segment in memory.
   for (const base of new Set(tables.map(([run]) => run?.name))) {
     const related = tables.filter(([run]) => run?.name === base)
     const packs = withoutTombstones(union(related, (run) => reader.scanRun(run)))
-    for await (const batch of packs) yield batch.map((entry) => decodePack(entry).pack.name)
+    for await (const batch of packs) yield batch.map(decodePack)
   }
 }
 
@@ -98,6 +102,7 @@ export function openArchive(env: ArchiveEnv, { files, masterKeys, cache, onDamag
     table: (ref) => reader.table(ref),
     tableFiles: (point) => tableFilesOf(reader, point),
     filesOf: (points) => filesOf(reader, points),
+    packsOf: (points) => packsOf(reader, points),
     removePoint: async ({ id }) => {
       for (const name of copiesOf(pointName(id)).toReversed()) if (!(await files.remove(name))) return false
       return true

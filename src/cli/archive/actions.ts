@@ -10,7 +10,7 @@ import { showWork, WorkReporter } from '../tasks/work.ts'
 import { readArchiveAccess } from './access.ts'
 import { archivesOf, type NameFlag, optionsOf } from './client.ts'
 import { archiveRows, noArchive, showPercent, showSpan } from './facts.ts'
-import { parseSettings, type SettingFlags, showSettings } from './settings.ts'
+import { parseSettings, type SettingFlags, showSettings, showTraffic } from './settings.ts'
 import type { StoreFlags } from './store-flags.ts'
 
 type WaitFlags = NameFlag & { readonly wait?: boolean }
@@ -57,9 +57,12 @@ export async function add(
 ): Promise<void> {
   const given = { ...parseSettings(flags), ...readArchiveAccess(flags.to, flags, environmentOf(run.surroundings)) }
   const archive = await archivesOf(run).add(given, optionsOf(run, flags))
+  // The archive exists, so a failure here must not fail the command.
+  const cluster = await run.store.admin.status(run.limits).catch(() => undefined)
   const lines = [
     `added archive ${archive.name} at ${archive.target}: ${showSettings(archive.settings)}`,
     'The first point starts now. "holdfast archive status" shows the progress.',
+    showTraffic(archive.settings, cluster?.bytes),
     "A restore needs this address, the store's key and the master key. Keep them outside the cluster.",
   ]
   run.result(archive, lines.join('\n'))
@@ -102,7 +105,10 @@ export async function rehearse(run: Run, flags: WaitFlags): Promise<void> {
   if (report === null) return
   const read = `read ${showPercent(report.shareRead)} of the data in ${showSpan(report.tookMs)}`
   const estimate = report.fullRestoreMs === null ? '' : `; a full restore takes about ${showSpan(report.fullRestoreMs)}`
-  run.result(report, `the rehearsal of point ${report.point} passed: ${read}${estimate}`)
+  const damaged = report.damagedPoints
+    ? `\nThe archive has ${plural(report.damagedPoints, 'damaged point')}: see "holdfast archive ls".`
+    : ''
+  run.result(report, `the rehearsal of point ${report.point} passed: ${read}${estimate}${damaged}`)
 }
 
 /** A monitor may see the status, but no names. */

@@ -19,6 +19,10 @@ function withSettings(command: Command): Command {
       )
       .option('--rate <size>', 'most bytes to send each second (default: none)')
       .option(
+        '--rehearsal-traffic <size>',
+        'most data that rehearsals download in 30 days, or unlimited (default: 64GiB)',
+      )
+      .option(
         '--exclude <bucket,...>',
         'all buckets to leave out; "" for none',
         (more: string, before?: string) => `${before ?? ''},${more}`,

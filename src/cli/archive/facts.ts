@@ -29,6 +29,10 @@ export function archiveFacts(archive: ArchiveStatus): [name: string, text: strin
       `${showSpan(partial.ageMs)} ago, ${plural(partial.affectedObjects, 'incomplete object')}`,
     ])
   }
+  if (archive.damagedPoints) {
+    const which = point?.state === 'damaged' ? 'including the newest' : 'which "holdfast archive ls" marks'
+    facts.push(['damaged points', `${archive.damagedPoints}, ${which}`])
+  }
   if (point) facts.push(['locked until', point.lockedUntilMs ? `${showTime(point.lockedUntilMs)} UTC` : 'not locked'])
   if (archive.settings.excluded.length > 0) facts.push(['left out', archive.settings.excluded.join(', ')])
   if (archive.readOnly && rehearsal === null) return facts

@@ -33,6 +33,8 @@ export async function listPoints(surroundings: Surroundings, flags: ListFlags): 
   const { from, masterKeyFile, timeout } = flags
   const show = (list: ArchivePoints): void => {
     surroundings.stdout.write(`${flags.json === true ? JSON.stringify(list) : showPoints(list)}\n`)
+    if (list.points.some(({ state }) => state === 'damaged'))
+      warn(surroundings, 'the store has lost files of the damaged points, so a restore of one may lack data')
     if (list.unreadable > 0)
       warn(surroundings, `not shown: ${plural(list.unreadable, 'point')} with damage or another master key`)
   }

@@ -44,7 +44,8 @@ function teamsFields(url: string, message: Message): object {
 export function bodyOf(format: AlertFormat, message: Message, { url = '', isBrief = false } = {}): Body {
   const { title, text, fields } = message
   if (format === 'text') return { type: 'text/plain; charset=utf-8', body: fitted(message, textLimit, isBrief) }
-  const own = format === 'slack' ? { text: slackText(fitted(message, slackLimit, isBrief)) } : { title, text, ...fields }
+  const own =
+    format === 'slack' ? { text: slackText(fitted(message, slackLimit, isBrief)) } : { title, text, ...fields }
   return { type: 'application/json', body: JSON.stringify({ ...own, ...teamsFields(url, message) }) }
 }
 
@@ -59,7 +60,8 @@ export function refusalOf(status: number, answer: string): string {
   // healthchecks.io and the connectors of Teams report these failures with status 200.
   if (answer.startsWith('OK (not found)')) return 'the monitor has no check with this URL'
   if (answer.startsWith('OK (rate limited)')) return 'the monitor ignored the call, because it is called too often'
-  const teams = /^"?(?:Webhook message delivery failed|Microsoft Teams endpoint returned)(?:.*?HTTP error (\d{3}))?/.exec(answer)
+  const teams =
+    /^"?(?:Webhook message delivery failed|Microsoft Teams endpoint returned)(?:.*?HTTP error (\d{3}))?/.exec(answer)
   if (teams === null) return ''
   return `Teams did not post the message${teams[1] === undefined ? '' : ` (HTTP error ${teams[1]})`}`
 }

@@ -2,12 +2,12 @@
 
 import type { ArchiveSpec, ArchiveTask } from '../../model/archive/spec.ts'
 import type { ArchiveState, TaskRun } from '../../model/archive/state.ts'
+import { rehearsalEveryMs } from '../../model/archive/traffic.ts'
 import { isPostdated } from '../meta/time/hold.ts'
 
 const minuteMs = 60_000
 const hourMs = 60 * minuteMs
 const dayMs = 24 * hourMs
-export const rehearsalEveryMs: number = 7 * dayMs
 const firstRehearsalMs = 5 * minuteMs
 /** A store that damages every file must not cause an endless series of points and rehearsals. */
 const quickRehearsalsMax = 3

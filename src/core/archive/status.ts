@@ -1,12 +1,20 @@
 /** Judges an archive by its job and the leader's time. */
 
-import { archiveDefaults, type ArchiveSpec, archiveSpecOf, archiveTasks } from '../../model/archive/spec.ts'
+import {
+  archiveDefaults,
+  type ArchiveSpec,
+  archiveSpecOf,
+  archiveTasks,
+  rehearsalBytesDefault,
+} from '../../model/archive/spec.ts'
 import { archiveNotes, type ArchiveState, archiveStateOf } from '../../model/archive/state.ts'
 import type { Aged, ArchiveStatus } from '../../model/archive/status.ts'
+import { rehearsalEveryMs } from '../../model/archive/traffic.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import { isPostdated } from '../meta/time/hold.ts'
-import { intervalOf, rehearsalEveryMs } from './schedule.ts'
+import { withDamage } from './damage.ts'
+import { intervalOf } from './schedule.ts'
 
 type JudgedJob = Omit<Job, 'kind' | 'number' | 'bucket' | 'revision'>
 
@@ -53,7 +61,7 @@ function judge(
   obstacle: string,
 ): ArchiveStatus {
   const state = archiveStateOf(job)
-  const { keep, lockMs, rate, excluded, readOnly } = spec
+  const { keep, lockMs, rate, excluded, readOnly, rehearsalBytes = rehearsalBytesDefault } = spec
   const everyMs = intervalOf(spec, state)
   const isWatched = !readOnly && !job.paused
   const aged = <T extends { readonly timeMs: number }>(event: T | undefined): Aged<T> | null =>
@@ -69,8 +77,8 @@ function judge(
     target: job.target,
     readOnly,
     state: job.paused ? 'paused' : job.holder === undefined ? 'waiting' : 'active',
-    settings: { everyMs, keep, lockMs, rate, excluded },
-    point: aged(state.newestComplete),
+    settings: { everyMs, keep, lockMs, rate, excluded, rehearsalBytes },
+    point: aged(state.newestComplete && withDamage(state.newestComplete, state.damagedPoints)),
     partial: state.newest?.state === 'partial' ? aged(state.newest) : null,
     late: isWatched && isLate(job, state, everyMs, nowMs),
     keyChanged: isRecent(state.keyChangedMs),
@@ -80,6 +88,7 @@ function judge(
     rehearsalOverdue: isWatched && isRehearsalOverdue(state, nowMs),
     fullRestoreMs: fullRestoreOf(state),
     damagedFiles: job.notes[archiveNotes.damagedFiles].count,
+    damagedPoints: state.damagedPoints?.count ?? 0,
     running: job.holder === undefined || job.paused ? [] : archiveTasks.flatMap((task) => state.running?.[task] ?? []),
     failures: message ? [{ task: 'job', message, count: 1 }, ...failures] : failures,
   }

@@ -31,7 +31,13 @@ function drain(response: IncomingMessage): Promise<string> {
 function statusOf(request: ClientRequest, body: Uint8Array, onAnswer?: (text: string) => void): Promise<number> {
   return new Promise((resolve, reject) => {
     const fail = (why: string): void => reject(new StoreError('UNAVAILABLE', why))
-    request.once('response', (response) => resolve(drain(response).then(onAnswer).then(() => response.statusCode ?? 0)))
+    request.once('response', (response) =>
+      resolve(
+        drain(response)
+          .then(onAnswer)
+          .then(() => response.statusCode ?? 0),
+      ),
+    )
     request.on('error', (error: NodeJS.ErrnoException) =>
       fail(isStoreError(error) ? error.message : `the request failed (${error.code ?? error.name})`),
     )
@@ -45,7 +51,9 @@ export const openPoster: OpenPoster = ({ url, ca }) => {
   return {
     // Events and alerts are delivered at least once.
     post: (headers, body, signal, onAnswer) =>
-      route.send({ method: 'POST', headers, signal, isRepeatable: true }, (request) => statusOf(request, body, onAnswer)),
+      route.send({ method: 'POST', headers, signal, isRepeatable: true }, (request) =>
+        statusOf(request, body, onAnswer),
+      ),
     get via() {
       return route.via
     },

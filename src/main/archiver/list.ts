@@ -2,8 +2,10 @@
 
 import { describePoint } from '../../archive/job/notes.ts'
 import { choosePoint } from '../../archive/store/choose-point.ts'
+import { findDamage } from '../../archive/store/damaged-points.ts'
 import { openArchive } from '../../archive/store/open.ts'
 import { readMasterKeys } from '../../config/secrets.ts'
+import { damagedPointsOf, withDamage } from '../../core/archive/damage.ts'
 import { zlibCompressor } from '../../drivers/archive/compressor.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import type { ArchiveAccess } from '../../model/archive/spec.ts'
@@ -24,10 +26,13 @@ export async function listArchive(
   const env = { ...(await createNodeEnv({ level: 'error' })), crypto: nodeCrypto, compressor: zlibCompressor }
   const scope = new Scope(env.clock, limits, 'list the points')
   try {
-    const list = await openArchive(env, { files: openFiles(access, scope.signal), masterKeys }).points()
-    const points = list.points.filter(({ state }) => state !== 'draft').map(describePoint)
+    const archive = openArchive(env, { files: openFiles(access, scope.signal), masterKeys })
+    const list = await archive.points()
+    const restorable = list.points.filter(({ state }) => state !== 'draft')
     // It throws the reason, such as a wrong key.
-    if (points.length === 0) choosePoint(list)
+    if (restorable.length === 0) choosePoint(list)
+    const damaged = damagedPointsOf(restorable, (await findDamage(archive, restorable)).points)
+    const points = restorable.map((point) => withDamage(describePoint(point), damaged))
     return { points, unreadable: list.unreadable.length }
   } finally {
     scope.abort(new StoreError('CANCELLED', 'the listing has ended'))

@@ -83,7 +83,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   ARCHIVE_KEY_CHANGED: urgent,
   ARCHIVE_WEAKENED: urgent,
   ARCHIVE_POINTS_LOST: urgent,
-  ARCHIVE_DAMAGED: after(10 * minute),
+  ARCHIVE_DAMAGED: { delayMs: 10 * minute, repeatMs: 7 * dayMs },
   ARCHIVE_LATE: after(10 * minute),
   ARCHIVE_PARTIAL: after(10 * minute),
   ARCHIVE_KEY_NOT_EXPORTED: after(10 * minute),

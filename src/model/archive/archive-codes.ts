@@ -31,9 +31,10 @@ export const archiveCodes = {
   ARCHIVE_DAMAGED: {
     ...common,
     meaning: `Files of an archive are damaged or missing. The next point replaces them, but earlier points may lack data. ${notice}`,
-    check: 'Check the disks and the expiry rules of the store.',
+    check: '`holdfast archive ls` marks the damaged points. Check the disks and the expiry rules of the store.',
     act: 'Run `holdfast archive run --wait`. If more files are damaged, add a second archive at another store.',
-    verify: 'The notice clears a day after the last finding.',
+    verify:
+      'The notice clears a day after the last finding, once the damaged points have expired or their files are back.',
   },
   ARCHIVE_WEAKENED: {
     ...common,

@@ -29,6 +29,8 @@ export interface ArchiveSettings {
   readonly rate: number
   /** The buckets that are left out. */
   readonly excluded: readonly string[]
+  /** The most bytes of packs that rehearsals check in 30 days. 0: no limit. Default 64 GiB. */
+  readonly rehearsalBytes?: number
 }
 
 export const archiveTasks = ['list', 'point', 'prune', 'rehearsal', 'refill'] as const
@@ -46,6 +48,8 @@ export interface ArchiveSpec extends ArchiveSettings {
 
 const dayMs = 86_400_000
 export const archiveNameDefault = 'main'
+/** Also for an archive that was added without this setting. */
+export const rehearsalBytesDefault: number = 64 * 2 ** 30
 
 export const archiveDefaults: ArchiveSettings = {
   everyMs: 0,

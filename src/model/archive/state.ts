@@ -6,7 +6,9 @@ import type { WorkProgress } from '../tasks/progress.ts'
 import type { PointSummary } from './points.ts'
 import { type ArchiveTask, parsedObject } from './spec.ts'
 
-export interface ArchivePoint extends Omit<PointSummary, 'image'> {
+export interface ArchivePoint extends Omit<PointSummary, 'image' | 'state'> {
+  /** `damaged`: the store has lost a file that the point needs. */
+  readonly state: PointSummary['state'] | 'damaged'
   readonly timeMs: number
   /** By the store's clock. */
   readonly storedMs: number
@@ -16,6 +18,12 @@ export interface ArchivePoint extends Omit<PointSummary, 'image'> {
   readonly bytes: number
   /** The versions that lack a chunk. */
   readonly affectedObjects: number
+}
+
+export interface DamagedPoints {
+  readonly count: number
+  /** The first and the last sequence number of each series. */
+  readonly ranges: readonly (readonly [number, number])[]
 }
 
 export interface RehearsalReport {
@@ -40,6 +48,8 @@ export interface Rehearsal extends Omit<RehearsalReport, 'damagedFiles' | 'curso
   readonly timeMs: number
   readonly damagedFiles: number
   readonly pointBytes: number
+  /** The points of the archive that lack a file. Older ones do not fail a rehearsal. */
+  readonly damagedPoints?: number | undefined
 }
 
 /** The last run of a task that has ended. */
@@ -70,12 +80,18 @@ export interface ArchiveState {
   /** When the store was last found to have lost a file, and a whole point. */
   readonly damagedMs?: number
   readonly vanishedMs?: number
+  /** As of the last pruning or rehearsal. */
+  readonly damagedPoints?: DamagedPoints
+  /** The last packs in which a read has found damage, while a point needs them. */
+  readonly damagedPacks?: readonly string[]
   /** Pruning may have removed points since the last listing. */
   readonly hasPruned?: boolean
   readonly rehearsal?: Rehearsal
   /** The last rehearsal that passed. */
   readonly proven?: Rehearsal | undefined
   readonly rehearsalCursor?: string
+  /** When the last rehearsal began to read, even if it was interrupted. */
+  readonly rehearsalStartMs?: number
 }
 
 /** The lists that outgrow the state are kept in the job's three sets of notes. */

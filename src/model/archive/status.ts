@@ -33,6 +33,8 @@ export interface ArchiveStatus {
   readonly fullRestoreMs: number | null
   /** Those whose content the next point sends again. */
   readonly damagedFiles: number
+  /** The points that need a file which the store has lost. Absent from an older leader. */
+  readonly damagedPoints?: number
   readonly running: readonly WorkProgress[]
   /** `job`: no task can run. `count`: the failures in a row. */
   readonly failures: readonly { readonly task: ArchiveTask | 'job'; readonly message: string; readonly count: number }[]

@@ -97,7 +97,9 @@ export class AlertMembers {
 
   /** `records` replaces those of the usual request. */
   async tellAll(records?: SyncRequest['records']): Promise<void> {
-    await Promise.all(this.#addresses.map((address) => this.#call(address, { ...(records && { records }) }, callTimeoutMs)))
+    await Promise.all(
+      this.#addresses.map((address) => this.#call(address, { ...(records && { records }) }, callTimeoutMs)),
+    )
   }
 
   /** The first member that answers decides. If none does, a duplicate is better than silence. */

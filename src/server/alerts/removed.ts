@@ -32,7 +32,9 @@ export class RemovedTargets {
 
   untold(): Target[] {
     const nowMs = this.#clock.monotonicMs()
-    this.#entries = this.#entries.filter(({ target, untilMs }) => nowMs < untilMs && target.record.knowsRemoval !== true)
+    this.#entries = this.#entries.filter(
+      ({ target, untilMs }) => nowMs < untilMs && target.record.knowsRemoval !== true,
+    )
     return this.#entries.map(({ target }) => target)
   }
 }

@@ -237,6 +237,32 @@ describe('the job of an archive', () => {
   )
 
   it(
+    'archive rule 12: marks an older point that has lost a table, for as long as it is lost, although the rehearsal passes',
+    onSite(async (site) => {
+      const limits: number[] = []
+      const { archives, files, status } = await start(site, {}, async ({ point, readBytesMax }) => {
+        limits.push(Math.round(readBytesMax / 2 ** 20))
+        return { ...passed, point: point.id }
+      })
+      await archives.run({ wait: true })
+      const older = [...files.stored].filter(([name]) => name.startsWith('tables/'))
+      for (const [name] of older) files.stored.delete(name)
+      // The archiver finds the loss, and sends the tables again.
+      await archives.run({ wait: true })
+      const states = async () => (await archives.points()).points.map(({ state }) => state)
+      expect(await archives.rehearse({ wait: true })).to.include({ outcome: 'passed' })
+      const marked = await states()
+      expect([marked[0], marked.at(-1), (await status()).point?.state]).to.eql(['damaged', 'complete', 'complete'])
+      const { notices } = await site.store.admin.status()
+      expect(notices.find(({ code }) => code === 'ARCHIVE_DAMAGED')?.summary).to.match(/has \d damaged point/)
+      for (const [name, file] of older) files.stored.set(name, file)
+      await archives.rehearse({ wait: true })
+      expect([(await states()).includes('damaged'), (await status()).damagedPoints]).to.eql([false, 0])
+      expect(limits).to.eql([15_292, 512])
+    }),
+  )
+
+  it(
     'archive rule 9: the leader finds the point late while no archiver reports',
     onSite(async (site) => {
       const { archives, stop, status } = await start(site, { everyMs: 10_000 })
@@ -272,6 +298,7 @@ describe('the job of an archive', () => {
         { keep: [] },
         { keep: [{ periodMs: 9, forMs: 1 }] },
         { lockMs: -1 },
+        { rehearsalBytes: 5 },
         { excluded: ['a/b'] },
       ]) {
         expect(

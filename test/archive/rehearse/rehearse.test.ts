@@ -8,6 +8,7 @@ import { Sample } from '../../../src/archive/rehearse/sample.ts'
 import type { TrialSite } from '../../../src/archive/rehearse/types.ts'
 import { openArchive } from '../../../src/archive/store/open.ts'
 import { encode } from '../../../src/base/schema.ts'
+import { parseSettings, showTraffic } from '../../../src/cli/archive/settings.ts'
 import { isDataFile } from '../../../src/core/archive/names.ts'
 import { encodeLocation, encodePack } from '../../../src/core/archive/records.ts'
 import { dueInMs } from '../../../src/core/archive/schedule.ts'
@@ -15,6 +16,7 @@ import { keys } from '../../../src/core/meta/schema/keys.ts'
 import { type PageChunk, rawChunkRecord } from '../../../src/core/meta/schema/records.ts'
 import { archiveDefaults, type ArchiveSpec } from '../../../src/model/archive/spec.ts'
 import type { ArchiveState } from '../../../src/model/archive/state.ts'
+import { rehearsalAllowance } from '../../../src/model/archive/traffic.ts'
 import { withSignal } from '../../../src/sdk/call/scope.ts'
 import { MemoryArchiveFiles } from '../../../src/sim/archive/fakes.ts'
 import { batches, chunkOf, damage, env, masterKey, writing } from '../store/kit.ts'
@@ -60,7 +62,14 @@ async function archived({ packKey = masterKey, unlocated = 0, unlisted = 0, byte
   }
   const run = (more: Partial<RehearsalRequest> = {}, site: Partial<TrialSite> = {}) => {
     const archive = openArchive(env, { files, masterKeys: [masterKey] })
-    const rest = { cursor: '', rate: 0, onCursor: () => {}, onProgress: () => {}, signal: new AbortController().signal }
+    const rest = {
+      cursor: '',
+      rate: 0,
+      readBytesMax: Infinity,
+      onCursor: () => {},
+      onProgress: () => {},
+      signal: new AbortController().signal,
+    }
     return rehearse(env, { archive, point, ...rest, ...more } as RehearsalRequest, { ...roomy, ...site })
   }
   return { time, files, run, names: packs.map(({ name }) => name) }
@@ -81,6 +90,32 @@ describe('archive: a rehearsal', () => {
       expect(read).to.include.members([...files.stored.keys()].filter(isDataFile))
     })
   }
+
+  it('stays within the limit of its traffic, and still reads each pack in turn over many cycles', async () => {
+    const { time, files, run, names } = await archived({ bytes: 2 ** 62 })
+    const read: string[] = []
+    files.before = (call, name) => void (call === 'get' && names.includes(name) && read.push(name))
+    let cursor = ''
+    for (let week = 0; week < 64; week++) {
+      time.nowMs += 7 * day
+      const report = await run({ cursor, readBytesMax: 250 })
+      expect(report.outcome).to.equal('passed')
+      expect(report.readBytes).to.be.at.most(200)
+      cursor = report.cursor
+    }
+    expect(read.slice(0, 60)).to.have.members(names)
+    expect(read.slice(60, 100)).to.eql(read.slice(0, 40))
+  })
+
+  it('has a modest limit of its traffic by default, which is stated', () => {
+    const GiB = 2 ** 30
+    const allowed = [7, 0.04, 900].map((days) => rehearsalAllowance({}, days * day) / GiB)
+    expect(allowed.map((one) => one.toFixed(1))).to.eql(['14.9', '0.5', '64.0'])
+    expect(showTraffic(archiveDefaults, 1e13)).to.match(/at most 64 GiB a month[^]*about 64 GiB, .* 4366 days/)
+    const unlimited = { ...archiveDefaults, ...parseSettings({ rehearsalTraffic: 'unlimited' }) }
+    expect(showTraffic(unlimited, 1e13)).to.match(/about 3.5\d* TiB, .* 77 days/)
+    expect(() => parseSettings({ rehearsalTraffic: '0' })).to.throw('not a size')
+  })
 
   it('continues after a failure of the store, and reads all after its clock was set back', async () => {
     const { time, files, run, names } = await archived({ bytes: 2 ** 62 })

@@ -94,7 +94,11 @@ describe('the receivers of alerts', () => {
       [{ heartbeatMs: 60_000 }, 'OK (rate limited)', 'the monitor ignored the call, because it is called too often'],
       [{ format: 'slack' }, '1', ''],
       [{ format: 'slack' }, teams, 'Teams did not post the message (HTTP error 429)'],
-      [{ format: 'json' }, `Webhook message delivery failed with error: ${teams}`, 'Teams did not post the message (HTTP error 429)'],
+      [
+        { format: 'json' },
+        `Webhook message delivery failed with error: ${teams}`,
+        'Teams did not post the message (HTTP error 429)',
+      ],
       // A receiver that repeats the message has taken it.
       [{ format: 'text' }, JSON.stringify({ message: teams }), ''],
     ] as const) {

@@ -47,4 +47,10 @@ export const archive: readonly Mutant[] = [
     'this.#archive.files.lock(name, dateMs)',
     'Promise.resolve()',
   ]),
+  mutant(
+    'archive rule 12: a point that lacks a pack is whole',
+    'archive/store/damaged-points.js',
+    tests('run/damaged-points'),
+    ['return !isIntact', 'return false'],
+  ),
 ]

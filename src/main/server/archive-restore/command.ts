@@ -36,7 +36,7 @@ import { directoryOf, optional } from '../settings.ts'
 import { becomeOwner } from '../../process/owner.ts'
 import { giveEmptyDisks } from '../systemd/ownership.ts'
 import { loadPoint, type Source, sourceName } from './load.ts'
-import { choiceLines, type Outcome, resultText, startCommand } from './text.ts'
+import { choiceLines, damageLines, type Outcome, resultText, startCommand } from './text.ts'
 
 /** Runs the meta and storage nodes, without S3 and without jobs, until `signal` aborts. */
 export type RunNodes = (checked: CheckedStart, onReady: () => void, signal: AbortSignal) => Promise<unknown>
@@ -171,6 +171,7 @@ export async function restoreFromArchive(
     const point = pointOf(list, flag('point'), begun, dir)
     if (begun === undefined) choiceLines(list, point, flag('point') !== undefined).forEach(warn)
     else warn(`${dir} already holds point ${begun}, so this command only refills its missing data`)
+    if (begun === undefined) (await damageLines(archive, list, point)).forEach(warn)
     const isKeyExported = masterKeys.some((key) => masterKeyCheck(nodeCrypto, key) === point.image.masterKeyCheck)
     const source = {
       ...list,

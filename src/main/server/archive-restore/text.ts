@@ -1,7 +1,8 @@
 /** What a restore from an archive prints. */
 
 import type { MissingData } from '../../../archive/restore/refill-point.ts'
-import type { ListedPoint, PointList } from '../../../archive/types.ts'
+import { findDamage } from '../../../archive/store/damaged-points.ts'
+import type { Archive, ListedPoint, PointList } from '../../../archive/types.ts'
 import { shellWord } from '../../../base/shell-word.ts'
 import { plural, showBytes, showName, showTime } from '../../../cli/format.ts'
 import { placeName } from '../../../model/archive/spec.ts'
@@ -42,6 +43,27 @@ export function choiceLines({ points, unreadable }: PointList, point: ListedPoin
     'the newest point also holds any damage from ransomware or a wrong command: --point chooses an earlier one',
   )
   return lines
+}
+
+/** The restore goes on without this check, because it meets any failure of the store again. */
+export async function damageLines(archive: Archive, { points }: PointList, point: ListedPoint): Promise<string[]> {
+  const damagedOf = (some: readonly ListedPoint[]): Promise<ListedPoint[] | undefined> =>
+    findDamage(archive, some).then(
+      (damage) => damage.points,
+      () => undefined,
+    )
+  if (!(await damagedOf([point]))?.includes(point)) return []
+  const others = points.filter((other) => other !== point && other.state === 'complete')
+  const damaged = (await damagedOf(others)) ?? others
+  const whole = others.filter((other) => !damaged.includes(other))
+  const nearest = [
+    whole.findLast(({ sequence }) => sequence < point.sequence),
+    whole.find(({ sequence }) => sequence > point.sequence),
+  ]
+  return [
+    'this point is damaged: the store has lost files that it needs. The restore takes their data from other points if it can',
+    ...nearest.flatMap((other) => (other ? `the store has all files of ${showPoint(other)}` : [])),
+  ]
 }
 
 /** Read before the command becomes the directory's owner. */

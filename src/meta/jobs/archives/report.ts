@@ -39,7 +39,13 @@ function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): [HealthCode
   if (failure) problems.push(['ARCHIVE_FAILING', `cannot ${doing[failure.task]}: ${failure.message}`])
   if (readOnly) return problems
   if (archive.lost === 'points') problems.push(['ARCHIVE_POINTS_LOST', 'has lost points that pruning did not remove'])
-  if (archive.lost === 'files')
+  if (archive.damagedPoints) {
+    const points = archive.damagedPoints === 1 ? '1 damaged point' : `${archive.damagedPoints} damaged points`
+    problems.push([
+      'ARCHIVE_DAMAGED',
+      `has ${points}, because the store has lost or damaged files: "holdfast archive ls" marks them`,
+    ])
+  } else if (archive.lost === 'files')
     problems.push(['ARCHIVE_DAMAGED', 'has damaged or missing files, so earlier points may be incomplete'])
   if (archive.late) problems.push(['ARCHIVE_LATE', lateness(archive)])
   if (partial)

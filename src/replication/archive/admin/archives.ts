@@ -1,5 +1,6 @@
 /** Implements `archivesOf(store)`, which the commands of `holdfast archive` use too. */
 
+import { withDamage } from '../../../core/archive/damage.ts'
 import { parsedObject } from '../../../model/archive/spec.ts'
 import { archiveNotes, archiveStateOf } from '../../../model/archive/state.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -34,7 +35,7 @@ async function pointsOf(operator: Operator, job: Job): Promise<ArchivePoints> {
   }
   const points: ArchivePoint[] = []
   for await (const { data } of store.admin.jobs.notes(job, archiveNotes.points, { signal }))
-    points.push(JSON.parse(data) as ArchivePoint)
+    points.push(withDamage(JSON.parse(data) as ArchivePoint, state.damagedPoints))
   return { points: points.sort((a, b) => a.sequence - b.sequence), unreadable: state.unreadablePoints ?? 0 }
 }
 

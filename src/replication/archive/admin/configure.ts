@@ -41,11 +41,14 @@ function checkedSettings({
   lockMs,
   rate,
   excluded,
+  rehearsalBytes,
 }: Partial<ArchiveSettings>): Partial<ArchiveSettings> {
   if (everyMs !== undefined && checkedCount(everyMs, 'everyMs', yearMs) > 0 && everyMs < 1000)
     invalid('the interval is too short: use at least 1s')
   if (rate !== undefined && checkedCount(rate, 'the rate') > 0 && rate < 1024)
     invalid('the rate is too low: use at least 1KiB')
+  if (rehearsalBytes !== undefined && checkedCount(rehearsalBytes, 'rehearsalBytes') > 0 && rehearsalBytes < 2 ** 32)
+    invalid('the traffic of rehearsals is too low: use at least 4GiB')
   if (lockMs !== undefined) checkedCount(lockMs, 'lockMs', 10 * yearMs)
   if (keep !== undefined && !(Array.isArray(keep) && keep.length > 0 && keep.length <= keepRulesMax))
     invalid(`give 1 to ${keepRulesMax} rules for the points to keep`)
@@ -56,7 +59,9 @@ function checkedSettings({
   if (excluded !== undefined && !Array.isArray(excluded)) invalid('the excluded buckets are not a list: give an array')
   for (const bucket of excluded ?? []) if (bucket !== volumesBucket) checkBucketName(bucket)
   return Object.fromEntries(
-    Object.entries({ everyMs, keep, lockMs, rate, excluded }).filter(([, value]) => value !== undefined),
+    Object.entries({ everyMs, keep, lockMs, rate, excluded, rehearsalBytes }).filter(
+      ([, value]) => value !== undefined,
+    ),
   )
 }
 

@@ -2,9 +2,9 @@
 
 import { createHash } from 'node:crypto'
 import { expect } from 'chai'
-import type { Run, Surroundings } from '../../../src/cli/context.ts'
-import { exportImage } from '../../../src/cli/volumes/export-image.ts'
+import type { Surroundings } from '../../../src/cli/context.ts'
 import { ExportLosses } from '../../../src/cli/volumes/export-losses.ts'
+import { imagePieces } from '../../../src/cli/volumes/image-pieces.ts'
 import { failureOf, type Rig, simulated } from './rig.ts'
 
 const MiB = 2 ** 20
@@ -15,18 +15,17 @@ const written = createHash('shake128', { outputLength: 9 * MiB })
 const flushed = Buffer.from('a later flush')
 const whole = Buffer.concat([written, flushed], size)
 
-/** The command line waits in real time, so this calls what it calls. */
+/** The command waits in real time, so this calls its parts. */
 async function exported(rig: Rig, skipsDamage: boolean) {
-  const pieces: Buffer[] = []
-  const surroundings = {
-    stderr: { write: () => true },
-    writeOut: async (bytes: Uint8Array) => void pieces.push(Buffer.from(bytes)),
-  } as unknown as Surroundings
-  const limits = { signal: new AbortController().signal }
-  const run = { surroundings, limits, progress: () => ({ add: () => {}, end: () => {} }) } as unknown as Run
-  const losses = skipsDamage ? new ExportLosses(surroundings) : undefined
+  const losses = skipsDamage ? new ExportLosses({ stderr: { write: () => true } } as unknown as Surroundings) : undefined
   const volume = await rig.store.volumes.open('vm@now', { mode: 'read-only', keep: true, onLostFlush: losses?.addFlush })
-  await exportImage(run, volume, '-', losses?.addGap).finally(() => volume.close())
+  const pieces: Uint8Array[] = []
+  try {
+    for await (const piece of imagePieces(volume, {}, losses?.addGap))
+      pieces.push(piece instanceof Uint8Array ? piece : new Uint8Array(piece.holeBytes))
+  } finally {
+    await volume.close()
+  }
   losses?.end()
   return { gaps: [], ...losses?.fields, image: Buffer.concat(pieces) }
 }

@@ -42,6 +42,7 @@ import { clockSamples } from './time/report.ts'
 import { NativeCalls } from './usage/native-calls.ts'
 import { sendReport } from './usage/reports.ts'
 import { UsageSamples } from './usage/samples.ts'
+import { ArchiveChanges } from './jobs/archives/changes.ts'
 import { KeyRotation } from './keys/rotation.ts'
 import { logFaults } from '../model/members/log-faults.ts'
 
@@ -100,6 +101,7 @@ class Node implements MetaNode {
   readonly #replicator: RaftReplicator
   readonly #time: ClusterTime
   readonly #control: Control
+  readonly #archiveChanges: ArchiveChanges
   readonly #handover: Handover
   readonly #enrollment: EnrollmentService
   readonly #security: ClusterSecurity
@@ -138,9 +140,10 @@ class Node implements MetaNode {
     })
     // Commands are stamped, and stamps are compared, with the same cluster clock.
     this.#env = { ...env, clock: this.#time.clock }
+    const archiveChanges = (this.#archiveChanges = new ArchiveChanges(this.#machine))
     this.#control = new Control(
       this.#env,
-      { ...parts, time: this.#time, machineRequests: () => this.#enrollment.requests },
+      { ...parts, time: this.#time, archiveChanges, machineRequests: () => this.#enrollment.requests },
       config,
     )
     const usageDeps = { ...parts, env: this.#env, control: this.#control, time: this.#time }
@@ -150,8 +153,10 @@ class Node implements MetaNode {
     this.#handover = new Handover(env, { replicator: this.#replicator, control: this.#control })
     this.#enrollment = new EnrollmentService({ ...parts, env: this.#env, control: this.#control, time: this.#time })
     this.#machine.onAccess(() => this.#enrollment.sessions.changed())
+    this.#machine.onAccess(() => archiveChanges.read())
     this.#machine.onCluster((cluster) => this.#clusterChanged(cluster))
     this.#replicator.onApplied((index, results) => {
+      archiveChanges.onApplied(results)
       this.#control.onApplied(index, results)
       this.#enrollment.onApplied(results)
     })
@@ -231,6 +236,7 @@ class Node implements MetaNode {
     const identity = await readIdentity(this.#files, `start meta node ${this.#id}`)
     // A witness has no state (docs/RULES.md, rule 8). It only redirects calls to the leader.
     if (!this.#witness) await this.#openState(identity?.joinIndex ?? 0)
+    if (!this.#witness) this.#archiveChanges.read()
     await this.#security.start()
     await this.#replicator.start(diedMs)
     this.#started = true

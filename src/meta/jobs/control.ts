@@ -62,7 +62,6 @@ export class JobControl {
     for (const wake of this.#waiters) wake()
     this.#sweeper.kick()
     this.watch.poll()
-    this.#archives.changed()
   }
 
   /** Ends all long polls, because this node steps down or stops. Their clients ask again and find the new leader. */

@@ -179,6 +179,28 @@ describe('the job of an archive', () => {
   )
 
   it(
+    'reports a weakened and a removed archive after an election',
+    onSite(async (site) => {
+      const { jobs } = site.store.admin
+      const job = await jobs.create(newArchiveJob('main', access, { lockMs: 1000 }))
+      const codesOfNextLeader = async (): Promise<string[]> => {
+        const { leader } = site
+        await site.sleep(1000)
+        leader.crash()
+        await site.sleep(8000)
+        const codes = await codesOf(site)
+        leader.start()
+        await site.sleep(4000)
+        return codes
+      }
+      await jobs.change(job, { spec: newArchiveJob('main', access).spec })
+      expect(await codesOfNextLeader()).to.eql(['ARCHIVE_WEAKENED'])
+      await jobs.remove(job)
+      expect(await codesOfNextLeader()).to.eql(['ARCHIVE_REMOVED'])
+    }),
+  )
+
+  it(
     'gives up its lease if it lacks the master key of the points',
     onSite(async (site) => {
       const { archives } = await start(site)

@@ -11,6 +11,7 @@ import { withTimeout } from '../../../base/async/timeout.ts'
 import { type Command, encodeCommand, type Reply } from '../../../core/meta/schema/commands.ts'
 import type { MetaConfig } from '../../../config/types.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
+import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { Timer } from '../../../ports/clock.ts'
 import type { Env } from '../../../ports/env.ts'
 import type { Log } from '../../../ports/log.ts'
@@ -36,6 +37,7 @@ export interface ControlDeps {
   /** Absent where the controllers run without a node. */
   readonly time?: { readonly record: TimeRecord }
   readonly machineRequests?: () => Pick<MachineRequests, 'ask'>
+  readonly archiveChanges?: { findings(wallMs: number): HealthFinding[] }
 }
 
 interface RunOptions {
@@ -57,6 +59,7 @@ export class LeaderContext {
   readonly points: MetaPoints
   readonly replicator: Replicator
   readonly machineRequests: ControlDeps['machineRequests']
+  readonly archiveChanges: ControlDeps['archiveChanges']
   readonly scans: ScanSteps = new ScanSteps(() => this.nowMs())
   readonly #machine: ControlDeps['machine']
   readonly #time: ControlDeps['time']
@@ -85,6 +88,7 @@ export class LeaderContext {
     this.points = deps.machine.points
     this.replicator = deps.replicator
     this.machineRequests = deps.machineRequests
+    this.archiveChanges = deps.archiveChanges
     this.#machine = deps.machine
     this.#time = deps.time
   }

@@ -102,6 +102,7 @@ export function runRotate(
     const advice = changed
       ? [
           `Keep ${showName(file)} away from the cluster: new backups need it. Keep the old key for the older backups.`,
+          'With "holdfast server", the status asks for "holdfast master-key export" until you have run it for the new key.',
           'If the old key has leaked, see "holdfast help master-key/after-a-leak".',
         ]
       : [`Nothing changed: ${showName(file)} is already the master key. To rotate it, name a new file.`]

@@ -30,7 +30,7 @@ export const securityCodes = {
   },
   MASTER_KEY_NOT_EXPORTED: {
     meaning:
-      '`holdfast server` has created the master key, and only the machines with a meta node have it. Without it, no backup can be restored. This is a notice: it does not change the verdict.',
+      'The master key was created or rotated, and has not been exported since. It may exist only on the machines of the cluster. Without it, no new backup can be restored. This is a notice: it does not change the verdict.',
     check: '`holdfast machine ls` shows the machines that run a meta node.',
     act: 'On one of them, run `holdfast master-key export --dir DIR FILE`. Keep the file outside the cluster, and apart from its backups.',
     verify: 'The notice clears.',

@@ -157,6 +157,8 @@ requires('minio').describe('long: the commands of the archive', () => {
     await machine('a').withStore((store) =>
       until('a point has the new key', async () => (await archivesOf(store).status())[0]?.keyChanged),
     )
+    expect((await machine('a').cli('status')).stdout).to.include('ARCHIVE_KEY_NOT_EXPORTED')
+    await machine('a').ok(`master-key export ${machine.path('new-key-exported')}`)
     expect(await machine('a').ok('status')).to.include('ARCHIVE_KEY_CHANGED')
     expect(await ok(`ls --from ${url} --master-key-file ${machine.path('new-key')}`)).to.equal(await ok('ls'))
   })

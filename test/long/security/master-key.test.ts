@@ -85,6 +85,8 @@ describe('long: a rotation of the master key with holdfast server', () => {
     keys.push(...(await load.stop()))
     await expectStored(c, 'photos', keys)
     await backUp('after', b)
+    expect(await b.ok('status')).to.include('MASTER_KEY_NOT_EXPORTED')
+    await b.ok(`master-key export ${path('exported-again.key')}`)
     expect(await b.ok('status')).not.to.include('MASTER_KEY')
   })
 

@@ -53,7 +53,7 @@ function switchKey(tx: Transaction, { masterKeyCheck, ring = emptyRing }: Access
     ring: { ...ring, next: [], older, isRewrapping: true, switchedMs: tx.nowMs },
   })
   tx.put(rewrapKey, rewrapRecord, { cursor: emptyBytes, rewrapped: 0 })
-  // The key came from the operator.
+  // The key came from an operator. The leader asks for an export anyway (meta/keys/exported.ts).
   noteExport(tx, check)
 }
 

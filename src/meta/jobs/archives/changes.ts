@@ -68,6 +68,14 @@ export class ArchiveChanges {
 
   /** Also call it when the state was opened or replaced. */
   read(): void {
+    try {
+      this.#compare()
+    } catch {
+      // A damaged record must not stop a start or an apply from here. The status reads it too, and reports it.
+    }
+  }
+
+  #compare(): void {
     const { records } = this.#machine.points
     const atMs = this.#machine.applied().timeMs
     const known = [...this.#earlier, ...this.#own.map((archive) => ({ archive, atMs }))]

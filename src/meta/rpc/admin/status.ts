@@ -135,7 +135,7 @@ function composeParts(
       ...(members?.notices() ?? []),
       ...security.notices,
       ...(jobs?.notices ?? []),
-      ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
+      ...(sources.machine.points ? masterKeyNotices(sources.machine.points, sources.machine.cluster()?.version ?? 0) : []),
       ...(sources.drills?.notices() ?? []),
       ...(sources.releases?.notices() ?? []),
       ...(sources.rotation?.notices() ?? []),

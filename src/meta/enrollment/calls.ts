@@ -35,7 +35,9 @@ export function createEnrollmentCalls(deps: EnrollmentDeps, barrier: (caller: Ca
     },
     noteMasterKeyExport: async ({ check }, _ticket, caller) => {
       if (!/^[0-9a-f]{16}$/.test(check)) throw invalid('the check value of a master key has 16 hex digits')
-      const reply = await finish(proposeTo(deps, { kind: 'noteMasterKeyExport', nowMs: now(), check }, undefined, caller))
+      const reply = await finish(
+        proposeTo(deps, { kind: 'noteMasterKeyExport', nowMs: now(), check }, undefined, caller),
+      )
       for (const mark of exportMarks(points, deps.machine.cluster()?.version ?? 0, check))
         await proposeTo(deps, { kind: 'muteAlert', nowMs: now(), fromMs: now(), ...mark }, undefined, caller)
       return reply

@@ -17,8 +17,14 @@ const whole = Buffer.concat([written, flushed], size)
 
 /** The command waits in real time, so this calls its parts. */
 async function exported(rig: Rig, skipsDamage: boolean) {
-  const losses = skipsDamage ? new ExportLosses({ stderr: { write: () => true } } as unknown as Surroundings) : undefined
-  const volume = await rig.store.volumes.open('vm@now', { mode: 'read-only', keep: true, onLostFlush: losses?.addFlush })
+  const losses = skipsDamage
+    ? new ExportLosses({ stderr: { write: () => true } } as unknown as Surroundings)
+    : undefined
+  const volume = await rig.store.volumes.open('vm@now', {
+    mode: 'read-only',
+    keep: true,
+    onLostFlush: losses?.addFlush,
+  })
   const pieces: Uint8Array[] = []
   try {
     for await (const piece of imagePieces(volume, {}, losses?.addGap))

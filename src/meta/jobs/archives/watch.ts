@@ -26,7 +26,10 @@ export class ArchiveWatch {
 
   findings(archives: readonly ArchiveStatus[]): HealthFinding[] {
     const { env, points, version, archiveChanges } = this.#context
-    return [...archiveFindings(archives, isMasterKeyExported(points, version)), ...(archiveChanges?.findings(env.clock.wallMs()) ?? [])]
+    return [
+      ...archiveFindings(archives, isMasterKeyExported(points, version)),
+      ...(archiveChanges?.findings(env.clock.wallMs()) ?? []),
+    ]
   }
 
   samples(): Sample[] {
@@ -36,7 +39,10 @@ export class ArchiveWatch {
       const name = metricsShowNames(env.security) ? archive.name : numberedName(number)
       return archiveSamples({ ...archive, name }, isMasterKeyExported(points, version))
     })
-    return [{ name: 'holdfast_archives', value: numbered.filter(({ archive }) => !archive.readOnly).length }, ...samples]
+    return [
+      { name: 'holdfast_archives', value: numbered.filter(({ archive }) => !archive.readOnly).length },
+      ...samples,
+    ]
   }
 
   #numbered(): { number: number; archive: ArchiveStatus }[] {

@@ -135,7 +135,9 @@ function composeParts(
       ...(members?.notices() ?? []),
       ...security.notices,
       ...(jobs?.notices ?? []),
-      ...(sources.machine.points ? masterKeyNotices(sources.machine.points, sources.machine.cluster()?.version ?? 0) : []),
+      ...(sources.machine.points
+        ? masterKeyNotices(sources.machine.points, sources.machine.cluster()?.version ?? 0)
+        : []),
       ...(sources.drills?.notices() ?? []),
       ...(sources.releases?.notices() ?? []),
       ...(sources.rotation?.notices() ?? []),

@@ -259,7 +259,7 @@ describe('the job of an archive', () => {
   )
 
   it(
-    'archive rule 12: marks an older point that has lost a table, for as long as it is lost, although the rehearsal passes',
+    'archive rule 10: marks an older point that has lost a table, for as long as it is lost, although the rehearsal passes',
     onSite(async (site) => {
       const limits: number[] = []
       const { archives, files, status } = await start(site, {}, async ({ point, readBytesMax }) => {

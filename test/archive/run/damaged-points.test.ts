@@ -9,7 +9,7 @@ import { onArchiver } from './kit.ts'
 
 describe('archive: damaged points', () => {
   it(
-    'archive rule 12: are those that need a missing, short or damaged pack, and a restore names the others',
+    'archive rule 10: are those that need a missing, short or damaged pack, and a restore names the others',
     onArchiver({}, async ({ store }, archiver) => {
       const { files } = archiver
       const packs = () => [...files.stored.keys()].filter((name) => name.startsWith('packs/'))

@@ -48,7 +48,7 @@ export const archive: readonly Mutant[] = [
     'Promise.resolve()',
   ]),
   mutant(
-    'archive rule 12: a point that lacks a pack is whole',
+    'archive rule 10: a point that lacks a pack is whole',
     'archive/store/damaged-points.js',
     tests('run/damaged-points'),
     ['return !isIntact', 'return false'],

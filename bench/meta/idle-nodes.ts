@@ -44,6 +44,7 @@ function idleDisk(filled: Filled, node: FilledNode): DiskEngine {
       usedBytes: filled.chunks * bytesEach,
       freeForNewBytes: 2 ** 40,
       compactableBytes: 0,
+      headroomBytes: 0,
       liveBytes: 0,
       reclaimableBytes: 0,
       chunks: filled.chunks,

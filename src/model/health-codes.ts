@@ -60,7 +60,7 @@ export const healthCodes = {
       'The cluster was restored from an archive, and some chunks have not arrived yet. They are not lost. Their objects are listed, but a read fails with `UNAVAILABLE`.',
     check:
       '`holdfast status` shows the progress and the time left. If nothing moves, `holdfast archive status` gives the cause.',
-    act: 'Wait. Keep the objects, the archive and its store. Add a disk if the cluster is full.',
+    act: 'Wait. Keep the objects, the archive and its store. If the message says that the restore cannot finish, follow it.',
     verify: 'The code clears. Chunks that the archive could not supply then appear as `CHUNKS_LOST`.',
     undo: 'Nothing to undo.',
     page: 'repair.md#refill-from-an-archive',

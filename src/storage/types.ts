@@ -99,6 +99,8 @@ export interface DiskStatus {
   readonly freeForNewBytes: number
   /** Bytes that compaction adds to `freeForNewBytes` when they are needed. */
   readonly compactableBytes: number
+  /** Further bytes that only writes which free space may take. */
+  readonly headroomBytes: number
   /** Bytes of the log that hold chunks, those in quarantine included. */
   readonly liveBytes: number
   /** Bytes of deleted chunks in used extents. Compaction reclaims them, unless the extent has quarantined bytes. */

@@ -53,6 +53,7 @@ export function unavailableDisk({ reason, ...identity }: UnavailableDisk): DiskE
       usedBytes: 0,
       freeForNewBytes: 0,
       compactableBytes: 0,
+      headroomBytes: 0,
       chunks: 0,
       chunkIdMax: 0,
       unnamedLosses: 0,

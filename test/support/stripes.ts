@@ -43,6 +43,8 @@ export interface StripeClusterOptions {
   /** For all nodes, or for each. Default: 1. */
   readonly disksPerNode?: number | readonly number[]
   readonly diskSizes?: SimContext['diskSizes']
+  /** Of each disk's filesystem. Default: more than a test fills. */
+  readonly capacityBytes?: number
   /** Default: a pass about every second. */
   readonly scrubs?: boolean
   /** Default: 1. */
@@ -164,7 +166,7 @@ export class StripeCluster {
     }
     const { disksPerNode = 1 } = this.#options
     const disks = typeof disksPerNode === 'number' ? disksPerNode : (disksPerNode[number - 1] ?? 1)
-    const storage = new RealStorageHost(this.#context, place, times, disks)
+    const storage = new RealStorageHost(this.#context, place, times, disks, this.#options.capacityBytes)
     this.storages.push(storage)
     storage.start()
     return storage

@@ -12,7 +12,7 @@ export interface FilesystemRoom {
   readonly releasedBytes: number
   /** Replicas that only wait for the last seconds of their grace period. */
   readonly expiringBytes: number
-  /** The room that drains and stripe conversion leave to clients. */
+  /** The room that drains leave to clients. */
   readonly keptBytes: number
 }
 

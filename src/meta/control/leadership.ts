@@ -457,8 +457,8 @@ export class Leadership {
   }
 
   async #readStatus(): Promise<LeaderStatus> {
-    const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
-    const sources = { topology, health, incidents, repair, scrub, sessions, trim, tolerance: this.#tolerance }
+    const { context, topology, health, incidents, repair, scrub, sessions, trim, erasure } = this
+    const sources = { topology, health, incidents, repair, scrub, sessions, trim, erasure, tolerance: this.#tolerance }
     const reports = { checks: this.checks, space: this.space, overdue: this.#overdue, work: this.work }
     const status = await controlStatus(context, { ...sources, ...reports, sawAll: () => this.#scan.sawAll })
     const jobs = await this.jobs.status()

@@ -103,6 +103,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   CHUNKS_SINGLE_ZONE: effect(hour),
   CHUNKS_SINGLE_MACHINE: effect(hour),
   STRIPES_NEED_NODE: effect(hour),
+  CONVERSION_BACKLOG: effect(hour),
   REPLICAS_UNMET: effect(hour),
   SCRUB_LATE: effect(hour),
   META_LEARNER: effect(6 * hour),

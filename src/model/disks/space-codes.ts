@@ -11,6 +11,15 @@ export const spaceCodes = {
     undo: 'Removed objects cannot be brought back.',
     page: 'space.md#warnings',
   },
+  CONVERSION_BACKLOG: {
+    meaning:
+      'Objects wait for erasure coding, and take the space of three replicas meanwhile. On nearly full disks, that slows or stops the puts, and this is a warning after 30 s. Otherwise it is a notice after 6 hours.',
+    check: 'The message gives the cause if conversion is blocked. `holdfast erasure status` shows the pending bytes.',
+    act: 'Remove the cause, or add disks. Without a cause, conversion is running and only slower than the writers: wait, or give it more of the disks with `holdfast repair set --preset fast`.',
+    verify: 'The finding clears when conversion has caught up.',
+    undo: '`holdfast repair set --preset balanced`.',
+    page: 'erasure.md#full-disks',
+  },
   META_FILLING_UP: {
     meaning:
       'The filesystem of a meta node has little space left, or its space lasts less than 30 days. With `holdfast server`, that is the filesystem of the data directory. When it is full, new objects are refused and the node can stop.',

@@ -19,6 +19,8 @@ export type WorkCount = Omit<WorkProgress, 'secondsLeft'>
 
 const samplesMax = 64
 const meterWindowMs = 5 * 60_000
+/** Work that has not moved for this long may be blocked, so its earlier rate says nothing. */
+const stalledMs = 30_000
 
 /** The recent rate of a count. What was done before the first sample, as under an earlier leader, does not count. */
 export class RecentRate {
@@ -50,13 +52,16 @@ export function progressAt(count: WorkCount, perSecond: number): WorkProgress {
 export class ProgressMeter {
   #rate = new RecentRate(meterWindowMs)
   #last: WorkCount | undefined
+  #movedMs = 0
 
   /** A new step, or one that starts again, has a rate of its own. */
   measure(atMs: number, count: WorkCount): WorkProgress {
     const { subject, unit, done } = this.#last ?? count
     if (subject !== count.subject || unit !== count.unit || done > count.done)
       this.#rate = new RecentRate(meterWindowMs)
+    if (count.done !== this.#last?.done) this.#movedMs = atMs
     this.#last = count
-    return progressAt(count, this.#rate.sample(atMs, count.done))
+    const perSecond = this.#rate.sample(atMs, count.done)
+    return progressAt(count, atMs - this.#movedMs < stalledMs ? perSecond : 0)
   }
 }

@@ -73,7 +73,8 @@ async function send(
 }
 
 async function putAll(deps: Deps, given: readonly RefillBytes[], call: Call): Promise<number[]> {
-  const { env, meta, retryMs } = deps
+  const { env, meta, retryMs, placements } = deps
+  const startMs = env.clock.monotonicMs()
   const sum = env.hasher.sumInto.bind(env.hasher)
   const pending = new Map<number, Summed>()
   for (const { id, bytes } of given) {
@@ -93,6 +94,7 @@ async function putAll(deps: Deps, given: readonly RefillBytes[], call: Call): Pr
       for (const id of stored) left.delete(id)
       for (const id of pending.keys()) if (!left.has(id)) pending.delete(id)
       all.push(...stored)
+      if (stored.length > 0) placements.space.stored()
       if (pending.size === 0) return all
       if (stored.length > 0) stuckMs = undefined
       exclude = [...failures].flatMap(([disk, { code }]) => (code === 'OVERLOADED' ? [] : disk))
@@ -101,6 +103,7 @@ async function putAll(deps: Deps, given: readonly RefillBytes[], call: Call): Pr
       // The nodes may be starting, or reporting to a new leader.
       if (!isStoreError(error) || (error.code !== 'NO_PLACEMENT' && error.code !== 'NO_SPACE')) throw error
       failure = error
+      if (error.details.retryAfterMs !== undefined && placements.space.mayWait(startMs, true)) stuckMs = undefined
     }
     stuckMs ??= env.clock.monotonicMs()
     if (env.clock.monotonicMs() - stuckMs >= retryMs) {

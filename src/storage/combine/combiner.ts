@@ -99,10 +99,11 @@ export class Combiner {
     signal: AbortSignal,
     closeSources: () => void,
   ): Promise<Uint8Array> {
-    const { k, position, target, layout, replace } = stripe.order
+    const { purpose, k, position, target, layout, replace } = stripe.order
     const end = position < k ? target.length : layout.parityBytes
     const expected = target.root.length > 0 ? { root: target.root } : {}
-    const request = { id: target.chunk, length: target.length, lease: 0, replace, unhurried: true, ...expected }
+    const how = { replace, freesSpace: purpose === 'parity', unhurried: true }
+    const request = { id: target.chunk, length: target.length, lease: 0, ...how, ...expected }
     let writer: ChunkWriter | undefined
     try {
       for (let at = 0; at < end; at += limits.blockBytes) {

@@ -135,6 +135,7 @@ class Pull {
       blockSums,
       root: order.root,
       replace: order.replace,
+      freesSpace: order.freesSpace === true,
       unhurried: true,
     }
     // Stop the source's timeout while waiting for local arena space.
@@ -209,10 +210,10 @@ async function pullSmall(
   place: Place,
   signal: AbortSignal,
 ): Promise<void> {
-  const { chunk: id, length, root, replace } = order
+  const { chunk: id, length, root, replace, freesSpace = false } = order
   const pieces = await streams.shared.read(order, place, signal)
   // The engine stores the bytes only if they have this root.
-  const request = { id, length, lease: 0, root, replace, unhurried: true }
+  const request = { id, length, lease: 0, root, replace, freesSpace, unhurried: true }
   const writer = await engine.beginPut(request, signal).catch((error: unknown) => {
     throw signal.aborted ? deadlineError(order) : error
   })

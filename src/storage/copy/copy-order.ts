@@ -18,6 +18,7 @@ export interface CopyOrder {
   readonly root: Uint8Array
   readonly sources: readonly CopySource[]
   readonly replace: boolean
+  readonly freesSpace?: boolean
 }
 
 export interface CopySource {

@@ -265,6 +265,7 @@ export class Disk implements DiskEngine {
       usedBytes: Math.max(0, space.totalBytes - this.#budget.bytes),
       freeForNewBytes: this.#budget.forChunks,
       compactableBytes: this.#budget.compactable,
+      headroomBytes: this.#budget.headroom,
       liveBytes: ledger.totalLiveBytes,
       reclaimableBytes: ledger.ranking.deadBytes,
       chunks: ledger.chunks,

@@ -280,6 +280,7 @@ export class Attach implements SessionOwner {
       filesystem: this.#options.host?.filesystems.get(slot.engine.path) ?? '',
       freeForNewBytes,
       compactableBytes: status.compactableBytes,
+      headroomBytes: status.headroomBytes,
       chunks,
       chunkIdMax,
       clean,

@@ -294,6 +294,7 @@ export class Orders {
       root: exactBytes(order.root, 'root', 8).slice(),
       sources: copySourcesOf(order.sources),
       replace: order.replace,
+      freesSpace: order.freesSpace,
     }
     checkNotDeleting(slot, copy.chunk)
     const parts = { env: this.#env, engine: slot.engine, streams: this.#streams }

@@ -40,6 +40,8 @@ interface Layout {
   readonly from?: Rig
   /** For chunks above 512 KiB. */
   readonly diskSizes?: SimContext['diskSizes']
+  /** Of each disk's filesystem. Default: more than a test fills. */
+  readonly capacityBytes?: number
 }
 
 export class Rig extends SimRun {
@@ -62,10 +64,10 @@ export class Rig extends SimRun {
   readonly #isRestored: boolean
   #image: Image | undefined
 
-  constructor({ nodes, metas = 1, seed = 1, from, diskSizes }: Layout, script: (rig: Rig) => Promise<void>) {
+  constructor({ nodes, metas = 1, seed = 1, from, ...sizes }: Layout, script: (rig: Rig) => Promise<void>) {
     super({ seed, turns, chaosMs: 0, healMs: 0 })
     this.#script = script
-    this.diskSizes = diskSizes ?? from?.diskSizes
+    this.diskSizes = sizes.diskSizes ?? from?.diskSizes
     this.#isRestored = from !== undefined
     this.#image = from && from.#image
     this.objects = new Map(from?.objects)
@@ -76,7 +78,8 @@ export class Rig extends SimRun {
     this.metas = meta.map((_, i) => new MetaHost(this, { ...metaConfig(i, metas, calmTimers), ...counts }, times, {}))
     this.nodes = Array.from({ length: nodes }, (_, i) => {
       const place = { id: `s${i + 1}`, machine: `host${i + 1}`, zone: 'z1', address: `10.0.1.${i + 1}:7500`, meta }
-      return new RealStorageHost(this, { ...place, heartbeatMs: calmTimers.health.heartbeatMs }, times, 1)
+      const { heartbeatMs } = calmTimers.health
+      return new RealStorageHost(this, { ...place, heartbeatMs }, times, 1, sizes.capacityBytes)
     })
     this.disks = this.nodes.flatMap(({ disks }) => disks)
     this.invariants = new Invariants(this.disks, new History(), () =>

@@ -25,6 +25,12 @@ describe('the progress of long work', () => {
     expect([left(410, 700, 'next'), left(420, 800, 'next'), left(430, 1200, 'next')]).to.eql([null, 20, 0])
   })
 
+  it('has no time left while it is blocked, and has one again when it moves', () => {
+    const meter = new ProgressMeter()
+    const left = (seconds: number, done: number) => meter.measure(1000 * seconds, { ...count, done }).secondsLeft
+    expect([left(0, 500), left(10, 600), left(20, 600), left(40, 600), left(50, 750)]).to.eql([null, 40, 80, null, 50])
+  })
+
   it('is logged every 10 s as text or JSON, and redrawn on a terminal', () => {
     expect(linesOf(9, false)).to.eql([])
     expect(linesOf(19, false)).to.eql(['fsck: 10 % of 1000 records, 1m 30s left\n'])

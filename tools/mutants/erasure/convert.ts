@@ -6,6 +6,7 @@ function test(name: string): Finder {
   return { by: 'test', file: `test/meta/control/erasure/${name}.test.js` }
 }
 
+const full: Finder = { by: 'test', file: 'test/long/space/full-stripes.test.js' }
 const folder = 'meta/control/erasure'
 const maker = `${folder}/stripe-maker.js`
 const lease = `${folder}/parity-lease.js`
@@ -60,9 +61,15 @@ export const erasureConvert: readonly Mutant[] = [
   mutant('erasure: conversion runs ahead of repair', readiness, test('conversion'), ['if (short > 0)', 'if (false)']),
   mutant('erasure: conversion runs ahead of a trim', maker, test('conversion'), ['this.#awaitsTrim(chunk)', 'false']),
   mutant('erasure: conversion rests long after a failure', `${folder}/conversion.js`, test('conversion'), [
-    'retriesSoon ?',
+    'const factor = retriesSoon ||',
+    'const factor = false ||',
+  ]),
+  mutant('erasure rule 16: conversion keeps its delay on full disks', `${folder}/bucket-work.js`, full, [
+    'this.isEarly ?',
     'false ?',
   ]),
+  mutant('erasure rule 16: conversion has no headroom', `${folder}/stripe-planner.js`, full, ['givesUp ?', 'false ?']),
+  mutant('erasure rule 16: conversion waits for the end of a restore', readiness, full, ['!isUrgent &&', '']),
   mutant(
     'erasure: conversion of a multipart object ignores the lengths',
     'core/erasure/grouping.js',

@@ -58,6 +58,12 @@ export const erasureRepair: readonly Mutant[] = [
     { by: 'test', file: 'test/long/erasure/disk-layouts.test.js' },
     ['hasHeadroom(view)', 'true'],
   ),
+  mutant(
+    'erasure rule 17: a stripe stays crowded beside a nearly full disk',
+    'meta/control/repair/stripes/member-planner.js',
+    { by: 'test', file: 'test/long/space/full-operations.test.js' },
+    ['!this.#restoresProtection(facts)', 'true'],
+  ),
   mutant('erasure repair: a stripe without a spare member waits its turn', redundancy, test('rebuild'), [
     'spare <= 0',
     'false',

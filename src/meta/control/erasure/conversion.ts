@@ -4,16 +4,18 @@
  * A walk reads the versions in the bucket's queue that are due. The parked ones are read at the start of a term, and when
  * a policy or a reference changes. Below cluster version 5 there is no queue, and every walk reads the whole bucket.
  * A rest keeps the walks that read the same versions again to a small share of the leader's time.
+ * While space is short, every object is due, and writers wait for the conversion.
  */
 
 import { conversionQueueVersion } from '../../../core/meta/conversion/schema.ts'
-import type { ErasurePolicy } from '../../../core/meta/stripes/schema.ts'
+import { awaitedChunks } from '../refill/status.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
+import type { BucketWork, Pass } from './bucket-work.ts'
 import type { ErasureParts } from './parts.ts'
 import { conversionOf, QueueReader } from './queue-reader.ts'
-import { clusterObstacle, schemeObstacle } from './readiness.ts'
+import { clusterObstacle, isPressed, schemeObstacle } from './readiness.ts'
 import type { Outcome, StripeMaker } from './stripe-maker.ts'
-import { type Group, type Steps, Walk, type WalkParts } from './walk.ts'
+import { type Group, Walk, type WalkParts } from './walk.ts'
 
 /** The stripes in flight and their data, without and with active clients. The repair budget paces their transfers. */
 const idleFlight = { stripes: 16, bytes: 64 * 2 ** 20 }
@@ -30,59 +32,17 @@ const retryRestFactor = 2
 const obstacleMs = 500
 const backoffMs = 1000
 const backoffMaxMs = 60_000
+const earlyBackoffMaxMs = 2000
+/** Whether a group finds room depends on the disks of its replicas, so a walk rests only after this many in a row. */
+const unplacedMax = 64
+/** The replicas that a seal gave up show as free space within this time. */
+const freeingMs = 5000
+/** Writers wait this long for a seal. */
+const stalledMs = 15_000
 /** A copy or an import may be older than its commit, so a write never waits longer than this for a walk. */
 const writtenMaxMs = 600_000
 /** The delay after a change elsewhere, for a bucket that skipped shared chunks. */
 const sharedMs = 2000
-
-interface Pass {
-  readonly walk: Walk
-  readonly steps: Steps
-  /** Undefined if the walk reads the whole bucket. */
-  readonly queue: QueueReader | undefined
-  readMs: number
-  sealed: number
-  /** The group that an obstacle held back. */
-  next: Group | undefined
-  /** Some group was not sealed. */
-  isUnfinished: boolean
-  hasFailed: boolean
-}
-
-/** All times are monotonic. */
-export class BucketWork {
-  readonly number: number
-  readonly name: string
-  readonly policy: ErasurePolicy
-  /** When the next walk is wanted. */
-  wantedMs = 0
-  /** No work begins before this. */
-  restsUntilMs = 0
-  /** The same two times for the parked versions. */
-  readonly parked = { wantedMs: Number.POSITIVE_INFINITY, restsUntilMs: 0 }
-  pass: Pass | undefined
-  /** The last walk read the parked versions, so the due ones come next. */
-  wasParked = false
-  wasUnfinished = false
-  hasShared = false
-  /** Failures since the last seal, and the reason for the latest. */
-  failures = 0
-  trouble = ''
-
-  constructor(number: number, name: string, policy: ErasurePolicy) {
-    this.number = number
-    this.name = name
-    this.policy = policy
-  }
-
-  get parkedDueMs(): number {
-    return Math.max(this.parked.wantedMs, this.parked.restsUntilMs)
-  }
-
-  get dueMs(): number {
-    return Math.max(this.restsUntilMs, this.pass === undefined ? Math.min(this.wantedMs, this.parkedDueMs) : 0)
-  }
-}
 
 export class Conversion {
   readonly buckets = new Map<number, BucketWork>()
@@ -94,6 +54,8 @@ export class Conversion {
   readonly #alarm: Alarm
   #byName = new Map<string, BucketWork>()
   #withShared: readonly BucketWork[] = []
+  /** The chunks that a restore awaited at the last call of `hurry`. */
+  #awaited = 0
 
   constructor(parts: ErasureParts, walkParts: WalkParts, maker: StripeMaker) {
     this.#context = walkParts.context
@@ -140,7 +102,8 @@ export class Conversion {
     const work = this.buckets.get(bucket)
     if (work === undefined) return
     const writtenMs = Math.min(this.#context.nowMs(), this.#context.fromWallMs(modifiedMs))
-    work.wantedMs = Math.min(work.wantedMs, writtenMs + work.policy.afterMs + 1)
+    this.#noteWoken(work)
+    work.wantedMs = Math.min(work.wantedMs, writtenMs + work.appliedPolicy.afterMs + 1)
     this.#alarm.setEarlier(work.dueMs)
   }
 
@@ -148,7 +111,38 @@ export class Conversion {
   written(bucket: string): void {
     const work = this.#byName.get(bucket)
     if (work === undefined || this.#context.version >= conversionQueueVersion) return
-    this.wake(work, Math.min(work.policy.afterMs, writtenMaxMs))
+    this.#noteWoken(work)
+    this.wake(work, Math.min(work.appliedPolicy.afterMs, writtenMaxMs))
+  }
+
+  #noteWoken(work: BucketWork): void {
+    const nowMs = this.#context.nowMs()
+    if (!work.hasWorkBy(nowMs)) work.wokenMs = nowMs
+  }
+
+  isPressed({ policy }: BucketWork): boolean {
+    return isPressed(this.#parts.topology, policy)
+  }
+
+  /** Call it while a disk is short of space. True if a writer that waits can expect conversion to free some. */
+  hurry(): boolean {
+    const nowMs = this.#context.nowMs()
+    const awaited = awaitedChunks(this.#context)
+    const hasRefilled = awaited !== this.#awaited
+    this.#awaited = awaited
+    let isFreeing = false
+    for (const work of this.buckets.values()) {
+      if (!this.isPressed(work)) continue
+      if (!work.isEarly || hasRefilled) {
+        if (!work.isEarly) work.restsUntilMs = work.parked.restsUntilMs = 0
+        work.isEarly = true
+        work.wokenMs = nowMs
+        this.wake(work, 0)
+      }
+      const isTrying = work.hasWorkBy(nowMs + restMinMs) && nowMs - Math.max(work.sealedMs, work.wokenMs) < stalledMs
+      isFreeing ||= nowMs - work.sealedMs < freeingMs || (isTrying && this.obstacle(work) === '')
+    }
+    return isFreeing
   }
 
   /** An object was written or removed in any bucket, which may have been the copy that kept chunks replicated. */
@@ -158,8 +152,8 @@ export class Conversion {
   }
 
   /** Why no stripe of the bucket can be made now. Empty if one can. */
-  obstacle({ policy }: BucketWork): string {
-    return clusterObstacle(this.#context, this.#parts) || schemeObstacle(this.#context, this.#parts, policy)
+  obstacle({ policy, isEarly }: BucketWork): string {
+    return clusterObstacle(this.#context, this.#parts, isEarly) || schemeObstacle(this.#context, this.#parts, policy)
   }
 
   async #takeTurns(): Promise<void> {
@@ -189,10 +183,12 @@ export class Conversion {
     work.wasParked = isParked
     const times = isParked ? work.parked : work
     times.wantedMs = Number.POSITIVE_INFINITY
-    const walk = new Walk(this.#walkParts, work.number, work.policy)
+    work.isEarly &&= this.isPressed(work)
+    const walk = new Walk(this.#walkParts, work.number, work.appliedPolicy)
     const queue = context.version < conversionQueueVersion ? undefined : new QueueReader(context, work.number, isParked)
     const steps = queue?.steps(walk) ?? walk.steps()
-    return { walk, steps, queue, readMs: 0, sealed: 0, next: undefined, isUnfinished: false, hasFailed: false }
+    const counts = { readMs: 0, sealed: 0, unplaced: 0 }
+    return { walk, steps, queue, ...counts, next: undefined, isUnfinished: false, hasFailed: false }
   }
 
   async #turn(work: BucketWork): Promise<void> {
@@ -209,6 +205,7 @@ export class Conversion {
         if (this.#isFull([...running.values()])) await Promise.race(running.keys())
         else if (pass.next === undefined) {
           if (!(await this.#readOn(pass))) break
+          if (pass.next !== undefined) work.behindSinceMs ??= context.nowMs()
         } else if (this.obstacle(work) === '') {
           const group = pass.next
           const converting = this.#maker.convert(group).then((outcome) => {
@@ -253,6 +250,8 @@ export class Conversion {
   #converted(work: BucketWork, pass: Pass, outcome: Outcome): void {
     if (outcome.kind === 'sealed') {
       pass.sealed++
+      pass.unplaced = 0
+      work.sealedMs = this.#context.nowMs()
       work.failures = 0
       work.trouble = ''
       return
@@ -261,19 +260,27 @@ export class Conversion {
     if (!('reason' in outcome)) return
     pass.hasFailed = true
     work.trouble = outcome.reason
-    // Stripes that were in flight together fail together, and count once.
-    if (work.restsUntilMs > this.#context.nowMs()) return
-    work.restsUntilMs = this.#context.nowMs() + Math.min(backoffMaxMs, backoffMs * 2 ** work.failures++)
+    if (outcome.kind === 'failed' || ++pass.unplaced % unplacedMax === 0) this.#backOff(work)
   }
 
-  #finish(work: BucketWork, { walk, queue, readMs, sealed, isUnfinished, hasFailed }: Pass): void {
+  #backOff(work: BucketWork): void {
+    const nowMs = this.#context.nowMs()
+    // Stripes that were in flight together fail together, and count once.
+    if (work.restsUntilMs > nowMs) return
+    const mostMs = work.isEarly ? earlyBackoffMaxMs : backoffMaxMs
+    work.restsUntilMs = nowMs + Math.min(mostMs, backoffMs * 2 ** work.failures++)
+  }
+
+  #finish(work: BucketWork, { walk, queue, readMs, sealed, unplaced, isUnfinished, hasFailed }: Pass): void {
     const context = this.#context
     const nowMs = context.nowMs()
     work.pass = undefined
+    if (sealed === 0 && unplaced > 0) this.#backOff(work)
+    if (!isUnfinished && (queue?.isParked !== true || !work.hasWorkBy(nowMs))) work.behindSinceMs = undefined
     // The last replica of a new object may still have been on its way, so the first retry comes soon.
     const retriesSoon = isUnfinished && (sealed > 0 || (queue !== undefined && !work.wasUnfinished))
     work.wasUnfinished = isUnfinished
-    const factor = retriesSoon ? retryRestFactor : restFactor
+    const factor = retriesSoon || (work.isEarly && sealed > 0) ? retryRestFactor : restFactor
     const times = queue?.isParked === true ? work.parked : work
     const readsAgain = queue === undefined || queue.isParked || isUnfinished
     times.restsUntilMs = Math.max(times.restsUntilMs, nowMs + Math.max(restMinMs, readsAgain ? readMs * factor : 0))

@@ -8,12 +8,15 @@ import type { Reply } from '../../../core/meta/schema/commands.ts'
 import { bucketErasureRecord, erasureKeys } from '../../../core/meta/stripes/schema.ts'
 import type { ErasureSurvey } from '../../../model/erasure/progress.ts'
 import { erasureVersion } from '../../../model/erasure/scheme.ts'
+import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { erasureTotals } from '../status/erasure-totals.ts'
-import { BucketWork, Conversion } from './conversion.ts'
+import { backlogFindings } from '../space/conversion-backlog.ts'
+import { BucketWork } from './bucket-work.ts'
+import { Conversion } from './conversion.ts'
 import { FirstWalk } from './first-walk.ts'
 import type { ErasureParts } from './parts.ts'
 import { SharedManifests } from './shared-manifests.ts'
@@ -74,6 +77,15 @@ export class Erasure {
 
   queued(bucket: number, modifiedMs: number): void {
     this.#conversion.queued(bucket, modifiedMs)
+  }
+
+  /** Call it while a disk is short of space. True if conversion is about to free some. */
+  hurry(): boolean {
+    return this.#isStarted && this.#conversion.hurry()
+  }
+
+  findings(): { codes: HealthFinding[]; notices: HealthFinding[] } {
+    return backlogFindings(this.#conversion, this.#context.nowMs())
   }
 
   /** Repair has met a stripe that depends on one machine. */

@@ -13,8 +13,11 @@ import {
 import type { NodeLocation } from '../../../core/placement/spread.ts'
 import { formatScheme, type MemberUnit, type PlacedScheme, type Scheme } from '../../../model/erasure/scheme.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import { copiesDefault } from '../../../model/limits.ts'
 import { type ParkReason, underReplicatedClasses } from '../../../model/states.ts'
 import type { Topology } from '../nodes/topology.ts'
+import { isWritable } from '../nodes/views.ts'
+import { replicasAmong } from '../placement/write-capacity.ts'
 import { noTargetReasons, type Repair } from '../repair/repair.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { ErasureParts } from './parts.ts'
@@ -38,15 +41,24 @@ export function isBeingRepaired({ queue }: Repair, chunk: ChunkId): boolean {
   return at !== undefined && !hopeless.some((reason) => reason === at)
 }
 
-/** Why no stripe may be made or unsealed now. Empty if nothing is in the way. */
-export function clusterObstacle(context: LeaderContext, { repair, scanned }: ErasureParts): string {
+/** Why no stripe may be made or unsealed now. Empty if nothing is in the way. `isUrgent`: a restore needs the space. */
+export function clusterObstacle(context: LeaderContext, { repair, scanned }: ErasureParts, isUrgent = false): string {
   if (context.deletesHeld) return 'deletes are suspended after a recovery of the metadata'
-  if (awaitedChunks(context) > 0) return 'the restore from the archive has not finished'
+  if (!isUrgent && awaitedChunks(context) > 0) return 'the restore from the archive has not finished'
   const [hold] = repair.holds.active
   if (hold !== undefined) return `repair is held: ${hold.reason}`
   const short = repairable(repair)
   if (short > 0) return `repair comes first: ${short} under-replicated ${short === 1 ? 'chunk' : 'chunks'}`
   return scanned() ? '' : 'the leader is looking for under-replicated chunks'
+}
+
+/** True if new data depends on disks that are short of space, for its replicas or for its stripes. */
+export function isPressed(topology: Topology, { k, m }: Scheme): boolean {
+  const writable = [...topology.disks.values()].filter((disk) => isWritable(disk, topology.nodeOf(disk.number)))
+  const roomy = writable.filter(({ isShort }) => !isShort)
+  if (roomy.length === writable.length) return false
+  const wanted = Math.min(copiesDefault, replicasAmong(topology, writable))
+  return roomy.length < k + m || replicasAmong(topology, roomy) < wanted
 }
 
 /** True if a stripe in these places survives as many machine failures as the cluster allows when all nodes are up. */

@@ -60,13 +60,27 @@ export class StripeMaker {
       const plan = this.#planner.plan(data, group)
       if (plan === undefined)
         return { kind: 'unplaced', reason: 'too few healthy nodes or disks have room for a stripe' }
-      await this.#make(group, data, plan)
+      const release = this.#reserve(data, plan)
+      await this.#make(group, data, plan).finally(release)
       return { kind: 'sealed' }
     } catch (error) {
       return await this.#failed(group, error)
     } finally {
       // Repair trims a further copy that no seal has made the keeper.
       for (const { id } of group.data) if (this.#copies.delete(id)) this.#parts.repair.changed(id)
+    }
+  }
+
+  /** Counts the writes of a plan at once, so that the stripes in flight do not plan with the same room. */
+  #reserve(data: readonly DataChunk[], { keepers, parityBytes }: StripePlan): () => void {
+    const { topology } = this.#parts
+    const writes = keepers.flatMap(({ disk }, i) => {
+      const record = data[i]?.record
+      return record?.replicas.some((one) => one.disk === disk) ? [] : { disk, bytes: record?.length ?? parityBytes }
+    })
+    for (const { disk, bytes } of writes) topology.copying(disk, bytes)
+    return () => {
+      for (const { disk, bytes } of writes) topology.copied(disk, bytes)
     }
   }
 
@@ -120,7 +134,7 @@ export class StripeMaker {
     this.#copies.set(chunk, disk)
     await this.#pay(keeper, [{ node: sources[0]?.node ?? keeper.node, bytes: length }])
     try {
-      const done = await this.#store(disk, length, { copy: { disk, chunk, length, root, sources } })
+      const done = await this.#send(disk, { copy: { disk, chunk, length, root, sources, freesSpace: true } })
       for (const bad of done.ids) verifier.report(chunk, bad)
       await changes.add([change(chunk, disk, done.generation, 'copied', '')])
     } catch (error) {
@@ -166,28 +180,23 @@ export class StripeMaker {
       const { chunk, length, root, keeper } = member
       return { chunk, length, root, sources: read.includes(member) ? topology.addresses([keeper.disk]) : [] }
     })
-    const storedBytes = order.purpose === 'parity' ? (all.at(-1)?.length ?? 0) : 0
     try {
-      return await this.#store(on.disk, storedBytes, { combine: { ...order, disk: on.disk, members } })
+      return await this.#send(on.disk, { combine: { ...order, disk: on.disk, members } })
     } catch (error) {
       if (isBadSource(error)) for (const { chunk, keeper } of read) verifier.report(chunk, keeper.disk)
       throw error
     }
   }
 
-  /** Sends a command that writes `bytes` to the disk. */
-  async #store(disk: DiskNumber, bytes: number, body: OrderBody): Promise<OrderDone> {
+  async #send(disk: DiskNumber, body: OrderBody): Promise<OrderDone> {
     const { topology, sessions } = this.#parts
     const session = sessions.ofDisk(disk)
     if (session === undefined) throw new StoreError('UNAVAILABLE', `the node of disk ${disk} is not attached`)
-    topology.copying(disk, bytes)
     try {
       return await session.orders.send(body, orderDeadlineMs)
     } catch (error) {
       if (isStoreError(error) && error.code === 'NO_SPACE') topology.refused(disk)
       throw error
-    } finally {
-      topology.copied(disk, bytes)
     }
   }
 
@@ -245,9 +254,10 @@ export class StripeMaker {
     if ((await this.#read(group).catch(() => [])) === undefined) return { kind: 'outdated' }
     this.#context.env.metrics.count('holdfast_erasure_failures_total')
     this.#context.orderFailed('convert to stripes', error)
-    // A node that goes down is logged elsewhere, and a refused seal is the normal end of a race.
+    // A node that goes down is logged elsewhere. A refused seal and a disk that has just filled are normal ends of a race.
     const fields = { manifest, code, reason }
-    if (code === 'UNAVAILABLE' || code === 'CONDITION_FAILED') this.#context.log.info('conversion put off', fields)
+    if (['UNAVAILABLE', 'CONDITION_FAILED', 'NO_SPACE'].includes(code))
+      this.#context.log.info('conversion put off', fields)
     else this.#context.log.warn('conversion to a stripe failed', fields)
     return { kind: 'failed', reason: `a conversion failed: ${reason}` }
   }

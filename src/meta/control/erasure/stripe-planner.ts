@@ -1,4 +1,9 @@
-/** Plans where the members of a new stripe stay, and which node proves it. */
+/**
+ * Plans where the members of a new stripe stay, and which node proves it.
+ *
+ * Invariant: a member takes the headroom of a disk only if the seal gives up a replica there. So a full cluster can
+ * convert, and the headroom returns.
+ */
 
 import type { MemberUnit } from '../../../model/erasure/scheme.ts'
 import { lowest } from '../../../core/placement/spread.ts'
@@ -9,6 +14,7 @@ import { parityLayout } from '../../../core/erasure/parity-layout.ts'
 import type { MemberCopy } from '../../../core/erasure/stripe-health.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import { isWritable } from '../nodes/views.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { ErasureParts } from './parts.ts'
 import { isSpreadEnough } from './readiness.ts'
@@ -46,11 +52,7 @@ export class StripePlanner {
     const { topology } = this.#parts
     const parityBytes = parityLayout(data.map(({ record }) => record.length)).length
     const usable = this.#usableDisks()
-    const targets = usable.filter(({ disk }) => {
-      const view = topology.disks.get(disk)
-      // A node compacts when writes need the space, so waiting for it to be free could last as long as the load.
-      return view !== undefined && topology.roomForMoves(view, view.compactableBytes) >= parityBytes
-    })
+    const targets = usable.filter(({ disk }) => this.#roomOn(disk, data) >= parityBytes)
     const members = [
       ...data.map((chunk) => this.#optionsOf(chunk, usable, targets)),
       ...Array.from({ length: m }, () => ({ held: [], targets })),
@@ -74,6 +76,15 @@ export class StripePlanner {
     )
     const prover = provers[Math.floor(this.#context.env.entropy.unit() * provers.length)] as MemberCopy
     return { keepers, unit, prover, parityBytes }
+  }
+
+  #roomOn(disk: DiskNumber, data: readonly DataChunk[]): number {
+    const { topology } = this.#parts
+    const view = topology.disks.get(disk)
+    if (view === undefined || !isWritable(view, topology.nodeOf(disk))) return 0
+    const givesUp = data.some(({ record }) => record.replicas.some((one) => one.disk === disk))
+    // A node compacts when writes need the space, so waiting for it to be free could last as long as the load.
+    return topology.freeAfterCopies(view) + view.compactableBytes + (givesUp ? view.headroomBytes : 0)
   }
 
   #optionsOf({ id, record }: DataChunk, usable: readonly MemberCopy[], targets: readonly MemberCopy[]): MemberOptions {

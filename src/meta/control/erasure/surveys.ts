@@ -8,7 +8,8 @@
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import { withTimeout } from '../../../base/async/timeout.ts'
 import type { ErasureSurvey } from '../../../model/erasure/progress.ts'
-import type { BucketWork, Conversion } from './conversion.ts'
+import type { BucketWork } from './bucket-work.ts'
+import type { Conversion } from './conversion.ts'
 import { Walk, type WalkParts } from './walk.ts'
 
 const freshMs = 1000
@@ -39,7 +40,7 @@ export class Surveys {
     const { context } = this.#parts
     const surveys = this.#surveysOf(work)
     if (surveys.restsUntilMs <= context.nowMs()) await this.#withinBudget(surveys.walks.run())
-    const walk = surveys.complete ?? surveys.running ?? new Walk(this.#parts, work.number, work.policy)
+    const walk = surveys.complete ?? surveys.running ?? new Walk(this.#parts, work.number, work.appliedPolicy)
     const { pendingBytes, youngBytes, unreadableBytes, skipped, startedMs } = walk
     const unreadable = unreadableBytes > 0 ? 'some chunks have no valid replica' : ''
     const isComplete = walk === surveys.complete
@@ -67,7 +68,7 @@ export class Surveys {
     const { context } = this.#parts
     const startMs = context.nowMs()
     if (surveys.restsUntilMs > startMs) return
-    const begin = (of: BucketWork): Walk => new Walk(this.#parts, of.number, of.policy)
+    const begin = (of: BucketWork): Walk => new Walk(this.#parts, of.number, of.appliedPolicy)
     let walk = (surveys.running = begin(work))
     await this.#complete(walk, startMs)
     const others = [...this.#conversion.buckets.values()].filter((other) => other !== work)

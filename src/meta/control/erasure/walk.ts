@@ -42,6 +42,7 @@ interface Verdict {
   readonly skips: Skips
   /** False if a chunk is shared or waits for a higher replica limit, because that can end. */
   isFinal: boolean
+  awaitsRefill: boolean
 }
 
 /** Undefined is a point at which the caller may pause. */
@@ -195,7 +196,7 @@ export class Walk {
   /** Yields the object's groups only if `mayConvert`. */
   async *#judge(manifest: string, chunks: number, mayConvert: boolean): Steps<Verdict> {
     const { context, topology } = this.#parts
-    const verdict: Verdict = { pendingBytes: 0, unreadableBytes: 0, skips: {}, isFinal: true }
+    const verdict: Verdict = { pendingBytes: 0, unreadableBytes: 0, skips: {}, isFinal: true, awaitsRefill: false }
     const window: Candidate[] = []
     for await (const placed of chunksOf(context.queries, manifest, chunks)) {
       for (const { record, ...place } of placed) {
@@ -209,6 +210,7 @@ export class Walk {
           // It is left out, so that it does not keep its neighbours from a stripe.
           verdict.pendingBytes += length
           verdict.unreadableBytes += length
+          verdict.awaitsRefill ||= record.awaitsRefill === true
         }
       }
       if (window.length >= windowChunks) {
@@ -229,7 +231,10 @@ export class Walk {
     const { stripes, rest } = groupChunks(window, this.#scheme)
     for (const data of stripes) {
       verdict.pendingBytes += data.reduce((sum, { length }) => sum + length, 0)
-      if (mayConvert) yield { bucket: this.#bucket, manifest, m: this.#scheme.m, data }
+      // The chunks that a restore has yet to bring would make a narrow or uneven stripe a better one.
+      const isBest = data.length === this.#scheme.k && data[0]?.length === data.at(-1)?.length
+      if (mayConvert && (isBest || !verdict.awaitsRefill))
+        yield { bucket: this.#bucket, manifest, m: this.#scheme.m, data }
     }
     return rest
   }

@@ -16,6 +16,7 @@ export interface DiskFacts {
   readonly usedBytes: number
   readonly freeForNewBytes: number
   readonly compactableBytes: number
+  readonly headroomBytes: number
   readonly chunks: number
   /** The reason for `state`. */
   readonly reason: string
@@ -164,6 +165,7 @@ export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
     usedBytes: safeCounter(report.usedBytes, 'used_bytes'),
     freeForNewBytes: safeCounter(report.freeForNewBytes, 'free_for_new_bytes'),
     compactableBytes: safeCounter(report.compactableBytes, 'compactable_bytes'),
+    headroomBytes: safeCounter(report.headroomBytes, 'headroom_bytes'),
     chunks: safeCounter(report.chunks, 'chunks'),
     reason: oneLine(report.reason),
     restartRepairs: report.restartMends,

@@ -203,6 +203,7 @@ export class Topology {
       if (usage.freeForNewBytes > disk.freeForNewBytes || usage.liveBytes < disk.liveBytes) disk.refusedUntilMs = 0
       disk.freeForNewBytes = usage.freeForNewBytes
       disk.compactableBytes = usage.compactableBytes
+      disk.headroomBytes = usage.headroomBytes
       disk.chunks = usage.chunks
       disk.liveBytes = usage.liveBytes
       if (!hadHeadroom && hasHeadroom(disk)) this.#events.diskQualityChanged(false)
@@ -430,13 +431,15 @@ export class Topology {
     return ((this.isSteady(node) ? 1 : flappingShare) * freeBytes) / (1 + node.inflightBytes / inflightHalvingBytes)
   }
 
-  /** Bytes that the disk accepts for drains and rebalancing, if `comingBytes` count as free. */
-  roomForMoves(disk: DiskView, comingBytes: number = 0): number {
-    const { weight, freeForNewBytes } = disk
-    const keptBytes = keptForClients(disk)
+  /** The free bytes without the copies that no heartbeat has shown yet. Negative if those use the headroom. */
+  freeAfterCopies(disk: DiskView): number {
     const ordered = this.filesystems.groupOf(disk).reduce((sum, one) => sum + one.copyingBytes + one.copiedBytes, 0)
-    const unheardBytes = unheardCopyFactor * ordered
-    return weight === 0 ? 0 : Math.max(0, freeForNewBytes + comingBytes - unheardBytes - keptBytes)
+    return disk.freeForNewBytes - unheardCopyFactor * ordered
+  }
+
+  /** Bytes that the disk accepts for drains and rebalancing. */
+  roomForMoves(disk: DiskView): number {
+    return disk.weight === 0 ? 0 : Math.max(0, this.freeAfterCopies(disk) - keptForClients(disk))
   }
 
   #setNode(id: NodeId, record: NodeRecord): void {

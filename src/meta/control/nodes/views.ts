@@ -33,6 +33,8 @@ export interface DiskView {
   freeForNewBytes: number
   /** Bytes that the node's compaction adds to `freeForNewBytes` when they are needed. */
   compactableBytes: number
+  /** Further bytes that only writes which free space may take. */
+  headroomBytes: number
   /** Its filesystem is under pressure (../space/pressure.ts). */
   isShort: boolean
   /** It is short of space, but has room for a chunk once the reclamation in progress has ended. */
@@ -121,6 +123,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     usedBytes,
     freeForNewBytes,
     compactableBytes: 0,
+    headroomBytes: 0,
     isShort: false,
     expectsRoom: false,
     comingBytes: 0,

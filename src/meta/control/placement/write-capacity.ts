@@ -64,7 +64,12 @@ export function capacitiesIn(
 /** The replicas that a new chunk could get on healthy disks. */
 export function usableReplicas(topology: Topology): number {
   const usable = [...topology.disks.values()].filter(({ weight }) => weight > 0)
-  return capacityOf(topology, usable, topology.members.count).replicas.count
+  return replicasAmong(topology, usable)
+}
+
+/** The most replicas of a chunk that would count on these disks. */
+export function replicasAmong(topology: Topology, disks: readonly DiskView[]): number {
+  return capacityOf(topology, disks, topology.members.count).replicas.count
 }
 
 /** The write capacity once the expected nodes are back. */

@@ -12,6 +12,7 @@ import type { ReplicaChange } from '../../../core/meta/schema/commands.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
+import { copiesDefault } from '../../../model/limits.ts'
 import { lostCountedMax } from '../../../model/lost.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Deletes } from '../gc/deletes.ts'
@@ -20,6 +21,8 @@ import { noRoom } from '../placement/write-capacity.ts'
 import type { Reconcile } from '../reconcile/reconcile.ts'
 import { factsOf } from '../repair/chunk-facts.ts'
 import type { ReplicaChanges } from '../runtime/replica-changes.ts'
+import type { SpacePressure } from '../space/pressure.ts'
+import { awaitsRoom } from '../space/waiting-writers.ts'
 import { change, type ReplicaVerifier } from '../verify/replica-verifier.ts'
 import { type DueParts, DueRefills } from './due.ts'
 
@@ -29,11 +32,13 @@ type Reply = holdfast.v1.RefillReply.$Properties
 interface RefillParts extends DueParts {
   readonly verifier: ReplicaVerifier
   readonly reconcile: Reconcile
+  readonly pressure: Pick<SpacePressure, 'demand'>
 }
 
 const pageChunks = 2048
 /** A caller that still has the bytes asks again within this time. */
 const blockedMs = 120_000
+const againMs = 300
 
 export class Refills {
   readonly #parts: RefillParts
@@ -100,8 +105,14 @@ export class Refills {
   }
 
   async place(refs: readonly ChunkRef[], exclude: readonly DiskNumber[]): Promise<Reply> {
-    const { context, topology } = this.#parts
+    const { context, topology, pressure } = this.#parts
     const due = await this.#dueOf(refs)
+    // A restore waits for all its replicas, because repair would hold up the conversion. A lost chunk needs only one.
+    const wanted = due.some(({ record }) => record.awaitsRefill !== true) ? 1 : topology.limited(copiesDefault)
+    if (due.length > 0 && (await awaitsRoom(topology, pressure, wanted))) {
+      const message = 'refill chunks: the disks are full until erasure coding or compaction has freed space'
+      throw new StoreError('NO_SPACE', message, { details: { retryAfterMs: againMs } })
+    }
     const choose = diskChooser(context, topology)
     if (due.length > 0 && choose(1, []).length === 0) throw noRoom(topology)
     if (this.#blocked.size >= lostCountedMax) this.#blocked.clear()

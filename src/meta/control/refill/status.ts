@@ -15,10 +15,12 @@ export function hasArchive({ points: { records } }: LeaderContext): boolean {
   return readJobTable(records).jobs.some(({ number }) => readJob(records, number)?.settings.of === 'archive')
 }
 
-export function restoringCodes(chunks: number, longWork: LongWork): HealthFinding[] {
+/** `obstacle`: why the restore cannot finish. Empty if it can. */
+export function restoringCodes(chunks: number, longWork: LongWork, obstacle: string): HealthFinding[] {
   if (chunks === 0) return []
   const { done = 0, total, secondsLeft } = longWork.measure().find(({ work }) => work === 'restore') ?? {}
   const share = total ? `; ${Math.floor((100 * done) / total)} % done` : ''
   const left = secondsLeft ? `, about ${Math.ceil(secondsLeft / 60)} min left` : '; see "holdfast archive status"'
-  return [{ code: 'CHUNKS_RESTORING', severity: 'warning', summary: `${restoringText(chunks)}${share}${left}` }]
+  const outlook = obstacle === '' ? left : `; the restore cannot finish, because ${obstacle}`
+  return [{ code: 'CHUNKS_RESTORING', severity: 'warning', summary: `${restoringText(chunks)}${share}${outlook}` }]
 }

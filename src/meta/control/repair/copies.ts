@@ -152,7 +152,8 @@ export class RepairCopies {
     if (need === 'none' || need === 'surplus' || need === 'checking') return undefined
     if (plan.rebuild !== undefined && (facts.stripe === undefined || counted.length > 0)) return undefined
     // Other copies of the same round may have been larger than estimated.
-    if (item.class === 'misplaced' && topology.disks.get(plan.targetDisk)?.takesMoves === false) return undefined
+    const leavesRoom = item.class === 'misplaced' && plan.mayFill !== true
+    if (leavesRoom && topology.disks.get(plan.targetDisk)?.takesMoves === false) return undefined
     const session = sessions.ofDisk(plan.targetDisk)
     if (session === undefined) return undefined
     const { length } = record

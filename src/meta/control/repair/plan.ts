@@ -14,6 +14,8 @@ export interface Plan extends CopyPlan {
   /** Set if it does so to keep up the minimum rate for this disk, whose replica it replaces. */
   readonly floorOf?: DiskNumber
   readonly targetDisk: DiskNumber
+  /** A move that may take the room which other moves leave to clients. */
+  readonly mayFill?: boolean
   /** Best first. */
   readonly sourceDisks: readonly DiskNumber[]
   /** Set if the chunk is decoded from these other members of its stripe, on these nodes. */

@@ -242,15 +242,13 @@ export function growthOf(term: Controllers, scan: Survey): Growth {
   })
 }
 
-export function pressureOf(
-  { context, topology, repair }: Controllers,
-  garbage: Garbage,
-  deletes: Deletes,
-): SpacePressure {
+export function pressureOf(term: Controllers, garbage: Garbage, deletes: Deletes): SpacePressure {
+  const { context, topology, repair } = term
   return new SpacePressure(context, {
     topology,
     garbage,
     isDeleting: (disk) => deletes.isBusy(disk),
     repairLacksSpace: () => repair.queue.countParked((reason) => reason === 'no-space') > 0,
+    hurryConversion: () => term.erasure.hurry(),
   })
 }

@@ -26,6 +26,8 @@ export interface PressureParts {
   isDeleting(disk: DiskNumber): boolean
   /** True while repair or a drain finds no disk with room. */
   repairLacksSpace(): boolean
+  /** Starts erasure coding early. True if that is about to free space. */
+  hurryConversion(): boolean
 }
 
 type Room = { -readonly [Field in keyof FilesystemRoom]: FilesystemRoom[Field] }
@@ -71,6 +73,7 @@ export class SpacePressure {
   readonly #reported = new Map<DiskNumber, { liveBytes: number; activeMs: number }>()
   /** The claims that writers have asked to yield since the last pass. */
   readonly #demands = new Set<YieldingClaim>()
+  #isConverting = false
 
   constructor(context: LeaderContext, parts: PressureParts) {
     this.#context = context
@@ -144,6 +147,7 @@ export class SpacePressure {
     if (repairLacksSpace) this.#demands.add('backup')
     const demanded = (['backup', 'download'] as const).filter((claim) => this.#demands.delete(claim))
     const rooms = this.#rooms()
+    this.#isConverting = rooms.size > 0 && this.#parts.hurryConversion()
     if (rooms.size > 0) {
       const fromMs = this.#dueBeforeMs()
       await this.#release('grace', rooms)
@@ -171,7 +175,7 @@ export class SpacePressure {
   }
 
   #expectsRoom(disk: DiskNumber, room: Room): boolean {
-    if (expectedBytes(room) >= limits.chunkBytesMax) return true
+    if (this.#isConverting || expectedBytes(room) >= limits.chunkBytesMax) return true
     const activeMs = this.#reported.get(disk)?.activeMs ?? Number.NEGATIVE_INFINITY
     return this.#context.nowMs() - activeMs < settleMs
   }

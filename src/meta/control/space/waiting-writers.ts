@@ -6,7 +6,7 @@ import { copiesDefault, limits, majority } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { type DiskView, isWritable, type NodeView } from '../nodes/views.ts'
-import { expectsRoom, hasRoom, lacksRoomForFloors } from '../placement/write-capacity.ts'
+import { expectsRoom, hasRoom, lacksRoomForFloors, replicasAmong } from '../placement/write-capacity.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { SpacePressure } from './pressure.ts'
 import { writeDomainsOf } from '../placement/place-chunks.ts'
@@ -63,6 +63,25 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
       full,
     }
   }
+}
+
+/** True if full disks would cost a chunk one of `wanted` replicas now, and waiting would help. */
+export async function awaitsRoom(
+  topology: Topology,
+  pressure: Pick<SpacePressure, 'demand'>,
+  wanted: number,
+): Promise<boolean> {
+  const replicasWith = (takes: (disk: DiskView, node: NodeView) => boolean): number => {
+    const disks = [...topology.disks.values()].filter((disk) => {
+      const node = topology.nodeOf(disk.number)
+      return node !== undefined && takes(disk, node)
+    })
+    return Math.min(wanted, replicasAmong(topology, disks))
+  }
+  const isOpen = (disk: DiskView, node: NodeView): boolean => hasRoom(topology, disk, node)
+  if (replicasWith(isOpen) >= replicasWith(isWritable)) return false
+  await pressure.demand(false)
+  return replicasWith(isOpen) < replicasWith((disk, node) => isOpen(disk, node) || expectsRoom(disk, node))
 }
 
 /** One writer's share of the bytes that fit once the reclamation in progress has ended. At least 1. */

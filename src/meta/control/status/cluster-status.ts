@@ -18,6 +18,7 @@ import { withStates, openOf } from '../verify/findings.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import type { Incidents } from '../incidents/incidents.ts'
 import type { ToleranceReport } from '../machines/tolerance.ts'
+import type { Erasure } from '../erasure/erasure.ts'
 import type { OverdueWork } from './overdue-work.ts'
 import type { SpaceReport } from './space-report.ts'
 import type { Repair } from '../repair/repair.ts'
@@ -68,6 +69,7 @@ export interface StatusSources {
   readonly tolerance: ToleranceReport
   readonly space: SpaceReport
   readonly overdue: OverdueWork
+  readonly erasure: Pick<Erasure, 'findings'>
   readonly work: LongWork
   /** True when every chunk's spread was checked since the term began and since the failure domains last changed. */
   readonly sawAll: () => boolean
@@ -104,14 +106,17 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
   const unfinished = checkingCodes(sources.checks, checking, total)
   const unchecked = total === 0 || sources.sawAll() ? [] : uncheckedCodes(sources.topology)
   const overdue = sources.overdue.findings()
+  const restoreObstacle = await sources.space.restoreObstacle()
+  const backlog = sources.erasure.findings()
   const codes = [
     ...outdatedCodes(sources, context.incarnation, context.points.machines().length > 0),
-    ...restoringCodes(awaited, sources.work),
+    ...restoringCodes(awaited, sources.work, restoreObstacle),
     ...addressCodes(sources.topology),
     ...codesOf(context, sources, counts, open.size),
     ...(await replicaCodes(sources, counts)),
     ...putCodes,
     ...overdue.codes,
+    ...backlog.codes,
     ...unfinished,
     ...unchecked.map((code) => (unfinished.length > 0 ? { ...code, coveredBy: 'CHUNKS_CHECKING' } : code)),
   ]
@@ -127,6 +132,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
       ...sources.topology.filesystems.notices(),
       ...smartNotices(sources.topology),
       ...overdue.notices,
+      ...backlog.notices,
       ...notices,
     ],
     canLose,

@@ -12,6 +12,7 @@ import type { Claims } from '../claims/claims.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { DiskView } from '../nodes/views.ts'
 import { fullAdvice, putCodes } from '../placement/write-capacity.ts'
+import { restoreObstacle } from '../refill/fit.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 import type { SpaceWarnings } from '../space/space-warnings.ts'
 import { usableSpace } from '../space/usable-space.ts'
@@ -81,6 +82,11 @@ export class SpaceReport {
         ...(usable && { usable }),
       },
     }
+  }
+
+  /** Why a restore from the archive cannot finish. Empty if it can. */
+  restoreObstacle(): Promise<string> {
+    return restoreObstacle(this.#context, this.#topology, this.#usage)
   }
 
   /** A full disk refuses no put if a claim would yield to that put. */

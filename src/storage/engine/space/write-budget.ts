@@ -67,6 +67,13 @@ export class WriteBudget {
     return Math.floor(this.#available(false, this.#parts.compactor().freeableBytes) - this.forChunks)
   }
 
+  /** What writes that free space can take beyond `forChunks` and `compactable`, if they leave the room for backups. */
+  get headroom(): number {
+    const { freeableBytes } = this.#parts.compactor()
+    const bytes = this.#available(true, freeableBytes) - this.#available(false, freeableBytes)
+    return Math.max(0, Math.floor(bytes - this.#parts.space.backupRoomBytes))
+  }
+
   /** 0 if the filesystem is nearly full, even with free extents: the index grows too. */
   #available(freesSpace: boolean, freedBytes: number): number {
     const { space, ballast } = this.#parts

@@ -65,7 +65,7 @@ describe('conversion to stripes', () => {
         for (const disk of cluster.leadership.topology.disks.values())
           Object.defineProperty(disk, field, { get: () => bytes, set: ignore })
       }
-      report('freeForNewBytes', 20 * 2 ** 20)
+      report('freeForNewBytes', chunkBytes / 2)
       const converting = cluster.convert()
       await untilBlocked(cluster, /room for a stripe/)
       report('compactableBytes', 16 * 2 ** 30)

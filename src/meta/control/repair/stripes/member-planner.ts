@@ -15,7 +15,7 @@ import { type MemberFacts, memberFactsOf } from '../chunk-facts.ts'
 import type { Plan, PlannerParts } from '../plan.ts'
 import { healthOf, redundancyOf } from '../redundancy.ts'
 import { sourcesOf } from './rebuild.ts'
-import { crowdingOf } from './spread.ts'
+import { copiesOf, crowdingOf, dependsOnMachine } from './spread.ts'
 import { besideMember, type Candidate, candidatesFor, takesTemporary } from './targets.ts'
 
 export interface Member {
@@ -77,7 +77,8 @@ export class MemberPlanner {
     const sources = this.#sources(member, attempt)
     if (typeof sources === 'string') return { kind: 'park', reason: sources }
     if (sources.rebuild !== undefined) for (const disk of sources.sourceDisks) this.#lastRead.set(disk, ++this.#reads)
-    return { kind: 'start', plan: { ...sources, target: target.node, targetDisk: target.disk, urgent: attempt.urgent } }
+    const to = { target: target.node, targetDisk: target.disk, mayFill: this.#restoresProtection(member.facts) }
+    return { kind: 'start', plan: { ...sources, ...to, urgent: attempt.urgent } }
   }
 
   #sources(member: Member, attempt: Attempt): Sources | ParkReason {
@@ -153,8 +154,9 @@ export class MemberPlanner {
     let all = candidatesFor(topology, facts, underWay)
     if (isMove && facts.moving !== undefined) all = all.filter(({ disk }) => takesMoved(disk))
     if (all.length === 0) return isOptional ? 'no-better-zone' : this.#lack(stripe)
-    if (isMove) all = all.filter(({ disk }) => topology.disks.get(disk)?.takesMoves === true)
-    else all = all.filter(({ disk, isTemporary }) => !isTemporary || takesTemporary(topology, disk))
+    if (!isMove) all = all.filter(({ disk, isTemporary }) => !isTemporary || takesTemporary(topology, disk))
+    else if (!this.#restoresProtection(facts))
+      all = all.filter(({ disk }) => topology.disks.get(disk)?.takesMoves === true)
     if (all.length === 0) return 'no-space'
     if (!topology.hasRoom(facts.replicas))
       all = all.filter(({ disk }) => facts.replicas.some((one) => one.disk === disk))
@@ -164,6 +166,14 @@ export class MemberPlanner {
     if (prompt.length > 0) all = prompt
     const least = all.reduce((rank, one) => Math.min(rank, one.rank), Number.POSITIVE_INFINITY)
     return all.filter(({ rank }) => rank === least)
+  }
+
+  /** True if the member moves because its stripe survives too few failures. That needs room as much as a rebuild does. */
+  #restoresProtection({ stripe, moving }: MemberFacts): boolean {
+    const { topology } = this.#parts
+    const crowding = crowdingOf(topology, stripe)
+    if (crowding === undefined || moving !== undefined) return false
+    return crowding !== 'machine' || dependsOnMachine(topology, stripe.m, copiesOf(topology, stripe))
   }
 
   /** Tells full disks from too few nodes or disks. */

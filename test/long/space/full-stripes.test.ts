@@ -1,0 +1,103 @@
+/** Erasure coding on disks that are nearly full, on the simulated cluster. */
+
+import { expect } from 'chai'
+import { type Rig, simulated } from '../../archive/refill/rig.ts'
+import { capacityBytes, diskBytes, diskSizes, objectBytes, onSmallDisks } from '../../support/erasure/full.ts'
+import type { StripeCluster } from '../../support/stripes.ts'
+import { crash } from '../../meta/control/repair/stripes/steps.ts'
+
+const hourMs = 3_600_000
+const [replicatedBytes, codedBytes] = [2 * diskBytes, 4 * diskBytes]
+
+async function backlogOf({ store }: StripeCluster): Promise<string | undefined> {
+  return (await store.admin.status()).codes.find(({ code }) => code === 'CONVERSION_BACKLOG')?.summary
+}
+
+describe('long: erasure coding on full disks', () => {
+  it(
+    'starts early and slows the writers, so that they reach what fits coded (erasure rule 16)',
+    onSmallDisks(async (c, filler) => {
+      await c.setPolicy('4+2', { afterMs: hourMs })
+      await filler.fill(4 * objectBytes)
+      await c.sleep(5000)
+      expect(await c.stripes(), 'stripes while there is room').to.be.empty
+      await filler.fill()
+      expect(filler.bytes).to.be.at.least(0.9 * codedBytes)
+      const startMs = c.world.nowMs
+      await filler.fill()
+      expect(c.world.nowMs - startMs, 'the time until a full cluster refuses').to.be.below(30_000)
+    }),
+  )
+
+  it(
+    'rescues a cluster that replicas have filled, and returns the headroom (erasure rule 16)',
+    onSmallDisks(async (c, filler) => {
+      await filler.fill()
+      expect(filler.bytes).to.be.below(1.5 * replicatedBytes)
+      // Other programs take what the writers have left.
+      for (const { devices } of c.storages) for (const device of devices) device.fill(7.5 * 2 ** 20)
+      await c.sleep(7000)
+      const disks = [...c.leadership.topology.disks.values()]
+      const stored = filler.bytes
+      await c.setPolicy('4+2', { afterMs: hourMs })
+      await filler.fill(stored + 8 * objectBytes)
+      expect(filler.bytes).to.equal(stored + 8 * objectBytes)
+      await c.converted()
+      await c.until('the headroom is free', () => disks.every(({ headroomBytes }) => headroomBytes >= 3 * 2 ** 20))
+    }),
+  )
+
+  it(
+    'reports a backlog that holds up the puts, with its cause',
+    onSmallDisks(async (c, filler) => {
+      await c.setPolicy('4+2', { afterMs: hourMs })
+      await c.store.admin.repair.pause()
+      await filler.fill()
+      await c.until('a backlog', async () => (await backlogOf(c)) !== undefined, 60_000, 1000)
+      expect(await backlogOf(c)).to.match(/bucket photos .* puts depend on .*: repair is held/)
+      await c.store.admin.repair.resume()
+      await c.until('no backlog', async () => (await backlogOf(c)) === undefined, 60_000, 1000)
+    }),
+  )
+
+  it(
+    'offers no space for stripes while a machine is down',
+    onSmallDisks(async (c, filler) => {
+      await c.setPolicy('4+2')
+      await filler.fill(objectBytes)
+      const before = (await c.store.admin.status()).space?.usable
+      expect(before?.erasure?.bytes).to.be.above(codedBytes)
+      await crash(c, 's3')
+      const after = (await c.store.admin.status()).space?.usable
+      expect(after?.erasure ?? undefined).to.equal(undefined)
+      expect(after?.bytes).to.be.within(replicatedBytes, before?.bytes ?? 0)
+    }),
+  )
+})
+
+describe('long: the restore of coded data onto disks that it fills', () => {
+  const layout = { nodes: 6, capacityBytes, diskSizes }
+
+  it('says at its start what it needs, and converts while it refills (erasure rule 16)', async () => {
+    const from = await simulated({ nodes: 6 }, async (rig) => {
+      await rig.store.erasure.set('bucket', '4+2')
+      await rig.fill([0.6 * codedBytes, ...Array<number>(12).fill(objectBytes)].map(Math.round))
+    })
+    const outlookOn = async (rig: Rig): Promise<string | undefined> => {
+      const { codes } = await rig.status(({ space }) => space?.usable !== undefined)
+      return codes.find(({ code }) => code === 'CHUNKS_RESTORING')?.summary
+    }
+    await simulated({ ...layout, nodes: 4, from }, async (rig) => {
+      expect(await outlookOn(rig)).to.match(
+        /cannot finish, because the disks hold only about .* of its 50 MiB: add disks/,
+      )
+    })
+    await simulated({ ...layout, from }, async (rig) => {
+      expect(await outlookOn(rig)).to.match(/cannot finish, because it fits only with erasure coding.*deletes resume/)
+      await rig.store.admin.deletes.resume()
+      expect(await outlookOn(rig)).not.to.include('cannot finish')
+      expect(await rig.refill()).to.include({ unsupplied: 0 })
+      await rig.expectWhole()
+    })
+  })
+})

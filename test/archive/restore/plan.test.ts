@@ -1,25 +1,42 @@
 /** What a restore decides and says before it loads a point. */
 
 import { expect } from 'chai'
+import type { PointBuckets } from '../../../src/archive/image/buckets.ts'
 import { checkSpace, type Room } from '../../../src/archive/restore/space.ts'
 import type { ListedPoint } from '../../../src/archive/types.ts'
 import { choiceLines } from '../../../src/main/server/archive-restore/text.ts'
 
 const gib = 2 ** 30
 const totals = { objects: 1000, chunks: 1000, bytes: 10 * gib }
+const plain = { sizes: [{ bytes: 10 * gib }], hasLifecycleRules: false }
 
 describe('the space check of a restore', () => {
   const room = (device: number, gibs: number): Room => ({ device, roomBytes: gibs * gib })
   const check =
     (...disks: Room[]): (() => void) =>
     () =>
-      checkSpace(totals, room(0, 1), disks)
+      checkSpace(totals, room(0, 1), disks, plain)
 
   it('archive rule 4: needs a replica for each disk, up to three', () => {
     expect(check(room(1, 11))).not.to.throw()
     expect(check(room(1, 9))).to.throw(/for 1 replica,.*--refill later/)
     expect(check(room(1, 100), room(2, 9))).to.throw('for 2 replicas')
     expect(check(room(1, 8), room(2, 8), room(3, 8), room(4, 8))).not.to.throw()
+  })
+
+  it('counts the buckets with a policy as coded, if the disks can hold their stripes', () => {
+    const disks = (count: number, gibs: number): Room[] => Array.from({ length: count }, (_, i) => room(i + 1, gibs))
+    const coded = { sizes: [{ bytes: 10 * gib, scheme: { k: 4, m: 2 } }], hasLifecycleRules: false }
+    const checked = (rooms: Room[], buckets: PointBuckets): string => checkSpace(totals, room(0, 1), rooms, buckets)
+    expect(checked(disks(6, 6), coded)).to.equal('replicated')
+    expect(checked(disks(6, 2.6), coded)).to.equal('coded')
+    expect(() => checked(disks(6, 2.4), coded)).to.throw('needs 15 GiB with erasure coding')
+    expect(() => checked([...disks(5, 5), room(6, 2)], coded)).to.throw('with erasure coding')
+    expect(() => checked(disks(5, 5), coded)).to.throw('for 3 replicas')
+    const half = { ...coded, sizes: [...coded.sizes, ...plain.sizes] }
+    expect(checked(disks(6, 3.8), half)).to.equal('coded')
+    expect(() => checked(disks(6, 3.7), half)).to.throw('with erasure coding')
+    expect(() => checked(disks(6, 2.6), { ...coded, hasLifecycleRules: true })).to.throw('check the rules')
   })
 
   it('counts a shared filesystem once', () => {
@@ -29,7 +46,7 @@ describe('the space check of a restore', () => {
 
   it('checks only the data directory if the refill comes later', () => {
     expect(check()).not.to.throw()
-    expect(() => checkSpace({ ...totals, objects: 1e8 }, room(0, 1), [])).to.throw('give another --data')
+    expect(() => checkSpace({ ...totals, objects: 1e8 }, room(0, 1), [], plain)).to.throw('give another --data')
   })
 })
 

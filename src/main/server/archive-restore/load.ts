@@ -7,6 +7,7 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { bucketsIn } from '../../../archive/image/buckets.ts'
 import { type RestoredPoint, restorePoint } from '../../../archive/restore/restore-point.ts'
 import { checkSpace, replicasOn, type Room } from '../../../archive/restore/space.ts'
 import type { Archive, ArchiveEnv, ListedPoint } from '../../../archive/types.ts'
@@ -62,7 +63,12 @@ async function addAdministrator(
   return `admin${suffix} and s3${suffix}`
 }
 
-async function joinRestored(source: Source, setup: Setup, restored: RestoredPoint, metaId: string): Promise<void> {
+async function joinRestored(
+  source: Source,
+  setup: Setup,
+  restored: RestoredPoint,
+  { metaId, needsCoding }: { readonly metaId: string; readonly needsCoding: boolean },
+): Promise<void> {
   const { archive, access, point, warn, signal } = source
   const files = new MachineFiles(enrollmentEnv(setup.layout.settings.dir))
   for (const key of [restored.masterKey, ...archive.masterKeys()]) await files.addMasterKey(key)
@@ -74,6 +80,10 @@ async function joinRestored(source: Source, setup: Setup, restored: RestoredPoin
     const job = newArchiveJob(sourceName, access, { readOnly: true, restoredPoint: point.id })
     await store.admin.jobs.create(job, { signal })
     if (!source.refillsNow) await store.admin.jobs.change(job, { paused: true }, { signal })
+    if (!needsCoding) return
+    // The disks are empty and no bucket has a lifecycle rule, so the hold protects nothing.
+    await store.admin.deletes.resume({ signal })
+    warn('the data fits only with erasure coding, so deletes are not held. No bucket has a lifecycle rule')
   })
 }
 
@@ -87,11 +97,13 @@ export async function loadPoint(checked: CheckedStart, source: Source): Promise<
   try {
     await inEmptyDirectory(state, setup, { unfinished: 'archive' }, async () => {
       const rooms = source.refillsNow ? await Promise.all(disks.map((path) => roomOf(env, path))) : []
-      checkSpace(point.image, await roomOf(env, dir), rooms)
+      const buckets = await bucketsIn(source.archive.table(point.records))
+      const needsCoding = checkSpace(point.image, await roomOf(env, dir), rooms, buckets) === 'coded'
       const node = `${setup.request.name.slice(0, 56)}-${randomBytes(3).toString('hex')}`
       const addresses = [addressOf(layout.addresses.host, layout.addresses.port)]
       const options = { ...source, node, addresses, replicas: replicasOn(disks.length) }
-      await joinRestored(source, setup, await restorePoint(env, metaStores(metaDirectory(dir)), options), node)
+      const restored = await restorePoint(env, metaStores(metaDirectory(dir)), options)
+      await joinRestored(source, setup, restored, { metaId: node, needsCoding })
     })
   } finally {
     await supervisor.stopAll()

@@ -24,7 +24,7 @@ import { listDisks } from '../../sdk/disks/list.ts'
 import { showDiskProblems, showSmartCoverage } from '../disks/text.ts'
 import { type SavingOffer, savingOffer, showOffer } from '../erasure/offer.ts'
 import { showEta } from './repair.ts'
-import { showSpaceLines } from './space.ts'
+import { showRepairRoom, showSpaceLines } from './space.ts'
 import { showFailureTolerance } from '../can-lose.ts'
 import { isLeaderless, screenMs, statusWithin } from './status.ts'
 import { clusterSections } from '../help/bug-report.ts'
@@ -120,6 +120,7 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   else if (short > 0) impact.push(`${plural(short, 'chunk')} under-replicated${eta.join('')}`)
   impact.push(...showSpaceLines(status).map((line) => line.join(': ')))
   impact.push(...showFailureTolerance(status).map((line) => line.join(': ')))
+  if (chunks.degraded === 0) impact.push(...showRepairRoom(status))
   if (status.clusterVersion >= archiveVersion && status.archives === undefined)
     impact.push(`${noArchive}: see "holdfast help archive"`)
   return impact

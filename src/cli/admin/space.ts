@@ -1,9 +1,11 @@
 /** The cluster's space and the claims on it, for `status`, `doctor` and the console. */
 
+import { diskName } from '../../model/disks/name.ts'
 import { sumSpace, showForecast } from '../../model/disks/space.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { ClusterStatus, StatusNode } from '../../sdk/api/admin-types.ts'
 import type { BackupClaim } from '../../sdk/api/space-types.ts'
+import { repairRoomOf } from '../../sdk/disks/repair-room.ts'
 import { showUsable } from '../erasure/text.ts'
 import { plural, showBytes, showTime } from '../format.ts'
 
@@ -49,6 +51,16 @@ export function showSpaceLines(status: ClusterStatus): string[][] {
   if (forecast !== '') lines.push(['  lasts', forecast])
   const backup = showLastBackup(status)
   return backup === undefined ? lines : [...lines, ['backup', backup]]
+}
+
+/** One line for `doctor`, or none while that is not known. */
+export function showRepairRoom(status: ClusterStatus): string[] {
+  const room = repairRoomOf(status)
+  if (room === undefined) return []
+  const { disk, hasSpareDisk, lackingBytes } = room
+  if (hasSpareDisk && lackingBytes === 0) return ['repair has room for the loss of any one disk']
+  const lacks = hasSpareDisk ? `lacks about ${showBytes(lackingBytes)}` : 'has no spare disk'
+  return [`repair ${lacks} for the loss of ${diskName(disk)}: full protection would return only with a replacement`]
 }
 
 /** The claim may belong to an earlier backup, if the last one has none. */

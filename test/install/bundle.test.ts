@@ -72,6 +72,19 @@ describe('the bundle', () => {
     expect(readFileSync(cache).equals(good)).to.equal(true)
   })
 
+  it('replaces the cache of another release or build of Node.js with the same V8', () => {
+    for (const change of [
+      "Object.defineProperty(process.versions, 'node', { value: `${process.versions.node}0` })",
+      "process.execPath = 'package.json'",
+    ]) {
+      holdfast(['--version'])
+      const { ino } = statSync(cache)
+      writeFileSync(join(root, 'other.mjs'), `${change}; await import('./dist/src/main/cli.js')`)
+      expect(holdfast(['--version'], '', 'other.mjs')).to.equal(version)
+      expect(statSync(cache).ino, change).not.to.equal(ino)
+    }
+  })
+
   it('ignores the cache of another bundle of the same length', () => {
     holdfast(['--help'])
     const path = join(root, 'dist/bundle/holdfast.js')

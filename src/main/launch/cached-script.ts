@@ -2,17 +2,29 @@
  * A script with V8's code cache in a file. Node's own compile cache needs Node 22, and lacks the functions that were
  * compiled after loading.
  *
- * V8 runs whatever a cache holds, and checks only its own version, its flags and the length of the source. So the file
- * starts with a checksum of the source and the cache, and must be in a folder that is as trusted as the script.
+ * V8 runs whatever a cache holds, and checks only its own version, its flags and the length of the source. Two builds
+ * of Node.js can have one version of V8, and crash on each other's cache. So the file starts with checksums of the build,
+ * the source and the cache, and must be in a folder that is as trusted as the script.
  *
  * Invariant: a missing, stale, damaged or unwritable cache only costs time.
  */
 
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
 
 const sumBytes = 8
+
+/** Builds of one release differ in their configuration or their size. The path and the times change with an install. */
+function nodeBuild(): string {
+  let size = 0
+  try {
+    size = statSync(process.execPath).size
+  } catch {
+    // An upgrade has removed the program.
+  }
+  return JSON.stringify([process.versions, process.arch, process.config, size])
+}
 
 function readCache(path: string, sourceSum: number): Buffer | undefined {
   try {
@@ -33,7 +45,7 @@ export class CachedScript {
   /** `source` must be ASCII. */
   constructor(path: string, source: Buffer, cachePath: string) {
     this.#cachePath = cachePath
-    this.#sourceSum = crc32(source)
+    this.#sourceSum = crc32(source, crc32(nodeBuild()))
     const cachedData = readCache(cachePath, this.#sourceSum)
     this.#script = new Script(source.toString('latin1'), { filename: path, cachedData })
     this.#needsSaving = this.#script.cachedDataRejected !== false

@@ -77,7 +77,7 @@ export interface ExtentFiles {
    * Returns false, or is absent, if hole punching is not supported.
    */
   punch?(number: number, ranges: readonly FileRange[]): Promise<boolean>
-  /** Bytes of the file that take no space; 0 if there is no such file. */
+  /** Bytes of the file's holes; 0 if there is no such file. Absent if they cannot be told from compression. */
   holesOf?(number: number): Promise<number>
   /**
    * Returns the size of the ballast file, after resizing it to `bytes` if given. Rejects with NO_SPACE, leaving it

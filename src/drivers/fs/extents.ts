@@ -12,7 +12,7 @@ import type { ExtentFile, ExtentFiles, SyncedWrite } from '../../ports/extents.t
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory, hugeMemory } from './aligned-memory.ts'
 import { ExtentNames, extentNumberOf } from './extent-names.ts'
-import { inodeBallast, preallocate, punch, resizeBallast } from './file-space.ts'
+import { inodeBallast, preallocate, punch, resizeBallast, showsHoles } from './file-space.ts'
 import { changeNames, makeDirectory, syncDirectory } from './files.ts'
 import { fileError, isFull, systemCode } from '../../model/disks/file-errors.ts'
 import { filesystemSpace } from './filesystem-space.ts'
@@ -336,6 +336,15 @@ export async function openExtentFiles(directory: string, { isSequential = false 
     return new NodeExtentFile({ number, size, path, names, ...fds, direct, durable })
   }
 
+  const holes: Pick<ExtentFiles, 'punch' | 'holesOf'> = {
+    punch: (number, ranges) => names.use(number, (path) => punch(path, ranges)),
+    holesOf: async (number) => {
+      const found = await names.use(number, (path) => stat(path)).catch(() => undefined)
+      // In units of 512 bytes, whatever the filesystem's own block is.
+      return found === undefined ? 0 : Math.max(0, found.size - found.blocks * 512)
+    },
+  }
+
   return {
     alignment,
     mode: direct ? 'direct' : 'buffered',
@@ -364,12 +373,8 @@ export async function openExtentFiles(directory: string, { isSequential = false 
     remove: async (number) => {
       await changeNames(directory, () => names.use(number, (path) => rm(path, { force: true })))
     },
-    punch: (number, ranges) => names.use(number, (path) => punch(path, ranges)),
-    holesOf: async (number) => {
-      const found = await names.use(number, (path) => stat(path)).catch(() => undefined)
-      // In units of 512 bytes, whatever the filesystem's own block is.
-      return found === undefined ? 0 : Math.max(0, found.size - found.blocks * 512)
-    },
+    // Holes that cannot be counted would stay in the accounts as dead bytes.
+    ...((await showsHoles(directory)) && holes),
     ballast: async (bytes) => {
       const path = join(directory, ballastName)
       try {

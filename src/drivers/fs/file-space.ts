@@ -37,6 +37,20 @@ export async function preallocate(path: string, size: number): Promise<void> {
   }
 }
 
+/** The types of ext4, XFS, Btrfs, F2FS, tmpfs and overlayfs. Their block counts ignore compression. */
+const exactTypes = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x0102_1994, 0x794c_7630])
+
+/**
+ * Whether a file's block count shows its holes, which Node cannot list. ZFS, and a network filesystem that may be
+ * backed by it, count fewer blocks for a compressed file too.
+ */
+export function showsHoles(directory: string): Promise<boolean> {
+  return statfs(directory).then(
+    ({ type }) => exactTypes.has(type),
+    () => false,
+  )
+}
+
 /** One shell runs `fallocate` for all ranges: a shell starts a process at less cost than Node does. */
 const punchScript = `file=$1; shift
 while [ $# -gt 0 ]; do fallocate --punch-hole --offset "$1" --length "$2" -- "$file" || exit; shift 2; done`

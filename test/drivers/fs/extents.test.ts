@@ -1,7 +1,7 @@
 /** Extent files on a real filesystem: cases that the tests of the disk engine do not cover. */
 
 import { execFile } from 'node:child_process'
-import {
+import promises, {
   constants,
   copyFile,
   mkdtemp,
@@ -14,6 +14,7 @@ import {
   utimes,
   writeFile,
 } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -119,6 +120,27 @@ describe('extent files on a real filesystem', () => {
       expect(await removed.hasName?.()).equal(false)
       for (const file of [replaced, removed]) await file.close()
     } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  it('take no compressed bytes for holes', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    const real = { stat: promises.stat, statfs: promises.statfs }
+    // ZFS, on which the file compresses to half of its size.
+    Object.assign(promises, {
+      statfs: async (path: string) => Object.assign(await real.statfs(path), { type: 0x2fc1_2fc1 }),
+      stat: async (path: string) => Object.assign(await real.stat(path), { blocks: 1024 }),
+    })
+    syncBuiltinESMExports()
+    try {
+      const files = await openExtentFiles(directory)
+      await (await files.create(1, 1 << 20)).close()
+      expect((await files.holesOf?.(1)) ?? 0).to.equal(0)
+      expect((await files.punch?.(1, [{ offset: 0, length: 4096 }])) ?? false).to.equal(false)
+    } finally {
+      Object.assign(promises, real)
+      syncBuiltinESMExports()
       await rm(directory, { recursive: true })
     }
   })

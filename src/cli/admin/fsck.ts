@@ -11,11 +11,10 @@ import { WorkReporter } from '../tasks/work.ts'
 /** Maximum rows per table. --json prints all rows. */
 const rowsMax = 50
 
-const verdicts: Readonly<Record<Fsck['verdict'], string>> = {
+const verdicts: Readonly<Record<Exclude<Fsck['verdict'], 'lost'>, string>> = {
   whole: 'healthy: every chunk is fully replicated',
   degraded: 'degraded: some chunks are under-replicated; nothing is lost',
   corrupt: 'corrupt: bad replicas were found and are being replaced; nothing is lost',
-  lost: 'lost: some data has no available replica',
 }
 
 function shown<T>(all: readonly T[], noun: string, row: (one: T) => string[], columns: readonly string[]): string[] {
@@ -43,7 +42,8 @@ function showVerdict(found: Fsck): string {
     return 'degraded: some disks are still being checked after a restart; run it again when "holdfast status" is healthy'
   if (verdict === 'lost') {
     const undecodable = stripes === 0 ? '' : ' and cannot be decoded'
-    return `${verdicts.lost}${undecodable}: ${lostAdvice(lost, ruined, found.hasArchive)}`
+    const state = ruined === 0 ? 'unavailable' : 'lost'
+    return `${state}: some data has no available replica${undecodable}: ${lostAdvice(lost, ruined, found.hasArchive)}`
   }
   if (badStripes.length > 0)
     return 'corrupt: the records of some stripes contradict those of their chunks; nothing is lost'
@@ -59,11 +59,13 @@ function showReturn({ chunkCount, ruined }: LostRange): string {
 
 export function showFsck(found: Fsck): string {
   const { objects, chunks, bytes, stripes, parityChunks, short, lost, copiesRead, copiesUnread, checking = 0 } = found
-  const { restoring = 0 } = found
+  const { restoring = 0, ruined } = found
+  // A disk that is away may still have these chunks.
+  const unavailable = lost > ruined ? `${lost - ruined} unavailable, ` : ''
   const lines = [
     showVerdict(found),
     '',
-    `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${checking > 0 ? `${checking} being checked, ` : ''}${restoring > 0 ? `${restoring} still to restore, ` : ''}${short - checking - restoring} under-replicated, ${lost} lost`,
+    `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${checking > 0 ? `${checking} being checked, ` : ''}${restoring > 0 ? `${restoring} still to restore, ` : ''}${short - checking - restoring} under-replicated, ${unavailable}${ruined} lost`,
   ]
   if (stripes > 0) lines.push(`${plural(stripes, 'stripe')}; ${parityChunks} of the chunks are parity`)
   if (copiesRead + copiesUnread > 0) {
@@ -93,7 +95,7 @@ export function showFsck(found: Fsck): string {
           ...(stripes > 0 ? [showReturn(lostRange)] : []),
         ]
       },
-      ['OBJECT', 'LOST BYTES', 'SINCE (UTC)', 'CHUNK', ...(stripes > 0 ? ['IF THE DISKS RETURN'] : [])],
+      ['OBJECT', ruined === 0 ? 'UNAVAILABLE BYTES' : 'LOST BYTES', 'SINCE (UTC)', 'CHUNK', ...(stripes > 0 ? ['IF THE DISKS RETURN'] : [])],
     ),
     ...shown(
       found.badCopies,
@@ -128,7 +130,7 @@ async function check(run: Run, deep: boolean): Promise<void> {
 
 export function addFsckCommand(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('fsck'))
-    .description('check every object and every chunk; exits with 6 if data is lost or corrupt')
+    .description('check every object and every chunk; exits with 6 if data is unavailable, lost or corrupt')
     .option('--deep', 'read every replica and verify its checksums; exits with 5 if one could not be read')
     .addHelpText('after', examples('holdfast fsck', 'holdfast fsck --deep --json'))
     .action((flags: CommonOptions & { deep?: boolean }) =>

@@ -52,9 +52,16 @@ describe('fsck --deep', () => {
   it('advises bringing nodes back only if one may hold an intact replica of a lost chunk', async () => {
     const said = async (lost: number, ruined: number) => (await fsck({ chunks: 4, lost, ruined })).out.split('\n')[0]
     expect(await said(2, 0)).to.match(
-      /^lost: some data has no available replica: bring nodes back, restart those with a failed disk/,
+      /^unavailable: some data has no available replica: bring nodes back, restart those with a failed disk/,
     )
     expect(await said(2, 2)).to.match(/: no intact replica is left: upload the objects again/)
     expect(await said(2, 1)).to.match(/: bring nodes back, .*; no intact replica is left of 1: upload their objects/)
+  })
+
+  it('calls the data of a stopped holder unavailable, with the exit code of a loss', async () => {
+    const away = await fsck({ chunks: 4, short: 3, lost: 3, ruined: 0 })
+    expect(away.out).to.match(/^unavailable: [^]*, 3 unavailable, 0 lost/)
+    expect(away.code).to.equal(6)
+    expect((await fsck({ chunks: 4, short: 3, lost: 3, ruined: 1 })).out).to.match(/^lost: [^]*, 2 unavailable, 1 lost/)
   })
 })

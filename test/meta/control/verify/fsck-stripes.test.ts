@@ -76,7 +76,7 @@ describe('fsck of stripes', () => {
       expect(found.lostRanges[0]?.sinceMs).to.equal(found.lostRanges[1]?.sinceMs)
       const { code, out } = await holdfast(cluster, 'fsck')
       expect(code).to.equal(6)
-      expect(out).to.match(/^lost: .* cannot be decoded: bring nodes back/)
+      expect(out).to.match(/^unavailable: .* cannot be decoded: bring nodes back/)
       expect(out).to.match(/photos\/cat +65536-131071 .* readable\n/)
       cluster.node(nodeAt(stripe, 4)).start()
       await cluster.until('a parity chunk restores the data', async () => (await fsckOf(cluster)).code === 0)

@@ -1,7 +1,7 @@
 /** Presigned links. They point to the gateway that the console was given, or else to one that the cluster knows. */
 
 import * as nodeCrypto from 'node:crypto'
-import { presignUrl } from '../../core/s3/signature/presign.ts'
+import { linkSeconds, presignUrl } from '../../core/s3/signature/presign.ts'
 import { enteredSecret } from '../../model/access/rules.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -53,10 +53,9 @@ export function shareObject(context: Context): WebAnswer | Promise<WebAnswer> {
       accessKeyId: input.text('accessKeyId').trim(),
       secretAccessKey: enteredSecret(input.text('secretAccessKey')),
     }
+    const keyExpiresMs = caller.key && (caller.key.expiresMs ?? (await store.access.whoAmI(limits)).expiresMs)
     const nowMs = Date.now()
-    // A link ends with the temporary key that signed it.
-    const leftMs = (caller.key?.expiresMs ?? Number.POSITIVE_INFINITY) - nowMs
-    const expiresSeconds = Math.min(seconds, Math.max(1, Math.floor(leftMs / 1000)))
+    const expiresSeconds = linkSeconds(seconds, nowMs, keyExpiresMs)
     const url = presignUrl(nodeCrypto, { endpoint, bucket, key, credentials, nowMs, expiresSeconds })
     return { url, expiresMs: nowMs + expiresSeconds * 1000 }
   })(context)

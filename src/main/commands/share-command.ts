@@ -15,7 +15,7 @@ import {
 } from '../../cli/context.ts'
 import { checkedUtf8 } from '../../cli/data/local/names.ts'
 import { versionIdOption } from '../../cli/data/versions.ts'
-import { examples } from '../../cli/format.ts'
+import { examples, showTime } from '../../cli/format.ts'
 import { securityOfFlags } from '../../config/client-security.ts'
 import { type Environment, s3EndpointVariable } from '../../config/environment.ts'
 import type { Gateway } from '../../console/routes/route.ts'
@@ -65,8 +65,8 @@ async function share(surroundings: Surroundings, target: string, flags: ShareFla
   const { meta, profile, versionId } = flags
   const name = parseObject(checkedUtf8(target))
   checkKey(name.key)
-  const expiresSeconds = Math.ceil(parseTime(flags.expires, '--expires', weekMs) / 1000)
-  const [{ findConnection }, { presignUrl }] = await Promise.all([
+  const askedSeconds = Math.ceil(parseTime(flags.expires, '--expires', weekMs) / 1000)
+  const [{ findConnection }, { linkSeconds, presignUrl }] = await Promise.all([
     import('../find-cluster.ts'),
     import('../../core/s3/signature/presign.ts'),
   ])
@@ -92,18 +92,23 @@ async function share(surroundings: Surroundings, target: string, flags: ShareFla
       'a link is signed with an access key: set HOLDFAST_ACCESS_KEY and HOLDFAST_SECRET_KEY, or use a profile',
     )
   }
-  const nowMs = Date.now()
-  const query = versionId === undefined ? {} : { versionId }
-  const url = presignUrl(nodeCrypto, { ...name, endpoint, query, credentials, nowMs, expiresSeconds })
+  let keyExpiresMs: number | undefined
   // A key without a CA may belong to a cluster without TLS, to which a client never sends one.
   if (connection.credentials === undefined || connection.ca !== undefined) {
     await runWithStore(surroundings, flags, async (run) => {
       await suggestBelow(run, name, 'use ls', () => run.store.head(name.bucket, name.key, { ...run.limits, versionId }))
+      if (connection.credentials !== undefined) keyExpiresMs = (await run.store.access.whoAmI(run.limits)).expiresMs
     })
   }
+  const nowMs = Date.now()
+  const expiresSeconds = linkSeconds(askedSeconds, nowMs, keyExpiresMs)
+  const query = versionId === undefined ? {} : { versionId }
+  const url = presignUrl(nodeCrypto, { ...name, endpoint, query, credentials, nowMs, expiresSeconds })
   if (flags.endpoint === undefined && !environment[s3EndpointVariable] && gateway?.lacksName === true)
     warn(surroundings, 'the link works only on this machine: name its URL with "holdfast address set --url URL"')
-  if (credentials.sessionToken)
+  if (expiresSeconds < askedSeconds)
+    warn(surroundings, `the link ends with your key, at ${showTime(nowMs + expiresSeconds * 1000)} UTC`)
+  else if (credentials.sessionToken && keyExpiresMs === undefined)
     warn(surroundings, 'the link ends with your temporary key, whose expiry "holdfast whoami" shows')
   const result = { ...name, versionId, url, expiresMs: nowMs + expiresSeconds * 1000 }
   surroundings.stdout.write(`${flags.json === true ? JSON.stringify(result) : url}\n`)

@@ -49,7 +49,7 @@ export function createAccess(env: Env, caller: MetaCaller): Access {
     assumeRole: (options) => assumeRole(env, meta, null, options),
     whoAmI: (options = {}) =>
       within(env.clock, options, 'identify the caller', async (signal) => {
-        const { kind, name, mode, actions, groups, limits } = await meta.call('whoAmI', {}, { signal })
+        const { kind, name, mode, actions, groups, limits, expiresMs } = await meta.call('whoAmI', {}, { signal })
         return {
           kind: kind as CallerIdentity['kind'],
           name,
@@ -57,6 +57,7 @@ export function createAccess(env: Env, caller: MetaCaller): Access {
           actions,
           ...(groups.length > 0 && { groups }),
           ...(limits && { limits: limitsOf(limits) }),
+          ...(expiresMs > 0 && { expiresMs }),
         }
       }),
   }

@@ -191,6 +191,8 @@ export interface CallerIdentity {
   readonly groups?: readonly string[]
   /** Absent for a stored key with the rights of its user. */
   readonly limits?: KeyLimits
+  /** When the caller's key expires. Absent if it never does. */
+  readonly expiresMs?: number
 }
 
 export interface PossibleRequest {

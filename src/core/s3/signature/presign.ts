@@ -59,3 +59,8 @@ export function presignUrl(hashing: Hashing, request: PresignRequest): string {
   const signature = signer.signV4(signer.key(credentials.secretAccessKey, scope), text)
   return `${scheme}://${host}${path}?${query}&X-Amz-Signature=${signature}`
 }
+
+/** How long a link works that is asked for `seconds`. It ends with the key that signs it. */
+export function linkSeconds(seconds: number, nowMs: number, keyExpiresMs: number | undefined): number {
+  return keyExpiresMs === undefined ? seconds : Math.min(seconds, Math.max(1, Math.floor((keyExpiresMs - nowMs) / 1000)))
+}

@@ -38,6 +38,7 @@ export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'findLeade
             ? principal.name
             : '',
       ...(principal.kind === 'user' && { groups: [...(principal.groups ?? [])], ...limitsOf(principal) }),
+      expiresMs: principal.kind === 'user' && Number.isFinite(principal.expiresMs) ? principal.expiresMs : 0,
       mode: deps.env.security?.mode() ?? 'off',
       actions: Object.keys(clusterActions),
       clusterVersion: deps.machine.cluster()?.version ?? 0,

@@ -17,6 +17,7 @@ import type { Log } from '../../ports/log.ts'
 import { StsService } from '../sts/service.ts'
 import type { RawWebRequest, WebDownload, WebPage, WebStream } from '../../ports/web.ts'
 import { Throttled } from '../access/request-limits.ts'
+import { UntrustedProxy } from '../access/untrusted-proxy.ts'
 import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
 import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
 import { type CallParts, Calls, type Progress } from './calls.ts'
@@ -56,11 +57,13 @@ export class S3Server {
   readonly #idPrefix: string
   #requests = 0
   #failures = { second: 0, count: 0 }
+  readonly untrustedProxy: UntrustedProxy
   inFlight = 0
 
   constructor(parts: S3ServerParts) {
     this.#parts = parts
     this.#calls = new Calls(parts)
+    this.untrustedProxy = new UntrustedProxy(parts.clock, parts.site)
     this.#sts = new StsService(parts, this.#calls)
     this.#router = new Router(parts.operations)
     this.#records = new RequestRecords(parts, new ErrorShare(parts))
@@ -76,6 +79,8 @@ export class S3Server {
       served.head = head
       if (isStsRequest(head)) return await this.#answerSts(served, head)
       const caller = await this.#calls.authenticate(served, head)
+      if (caller !== undefined && head.headers['x-forwarded-for'] !== undefined)
+        this.untrustedProxy.forwardedBy(request.from)
       const operation = this.#router.route(head)
       served.operation = operation
       const call = await this.#calls.create(served, head, operation, caller)

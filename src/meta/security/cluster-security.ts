@@ -127,7 +127,8 @@ export class ClusterSecurity {
       certificates: reports.find(({ id }) => id === gatewayId)?.certificates ?? [],
     }))
     const codes = [...certificateCodes(overview, [...gateways, ...clients]), ...missingCertificateCodes(servers)]
-    return { codes, notices: securityNotices(overview, exposed) }
+    const proxies = this.#parts.control.current?.gateways.untrustedProxies()
+    return { codes, notices: securityNotices(overview, exposed, proxies) }
   }
 
   #schedule(security: NodeSecurity): void {

@@ -123,7 +123,7 @@ export function namesOf(nodes: readonly NodeOverview[]): string {
 }
 
 /** Findings that leave the verdict alone, because open clusters are valid and their scripts read it. */
-export function securityNotices(overview: Overview, exposedGateways: readonly string[] = []): HealthFinding[] {
+export function securityNotices(overview: Overview, exposedGateways: readonly string[] = [], untrustedProxies: readonly string[] = []): HealthFinding[] {
   const { nodes } = overview
   const notices: HealthFinding[] = []
   const open = nodes.filter(({ mode, isExposed }) => mode === 'off' && isExposed)
@@ -140,6 +140,10 @@ export function securityNotices(overview: Overview, exposedGateways: readonly st
   if (overview.mode !== 'off' && exposedGateways.length > 0) {
     const summary = `gateway ${shortList(exposedGateways)} serves plain HTTP to other machines: anyone on the path can read the objects`
     notices.push({ code: 'GATEWAY_PLAIN_HTTP', severity: 'notice', summary })
+  }
+  if (untrustedProxies.length > 0) {
+    const summary = `${shortList(untrustedProxies)} forwards S3 requests, but is no trusted proxy: policies see its address and transport instead of the client's`
+    notices.push({ code: 'PROXY_UNTRUSTED', severity: 'notice', summary })
   }
   // Only certificates and keys need the clocks to agree.
   const skewed = overview.mode === 'off' ? [] : nodes.filter(({ aheadMs }) => Math.abs(aheadMs) > skewMs)

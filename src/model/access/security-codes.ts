@@ -19,6 +19,15 @@ export const securityCodes = {
     undo: 'Restart the gateway with its earlier options.',
     page: 'securing.md',
   },
+  PROXY_UNTRUSTED: {
+    meaning:
+      'In the last hour, a signed S3 request with `X-Forwarded-For` came from an address that is not a trusted proxy. Conditions on `aws:SourceIp` and `aws:SecureTransport` then judge that proxy, not the client. This is a notice: it does not change the verdict.',
+    check: '`holdfast address show` lists the trusted proxies.',
+    act: 'If the address is that of your own balancer, and it replaces the forwarding headers, run `holdfast address set --trusted-proxy ADDRESS` with all your balancers. Trust no other address, because any client can send that header.',
+    verify: 'The notice clears.',
+    undo: '`holdfast address set --trusted-proxy none`.',
+    page: 'endpoint.md#trusted-proxies',
+  },
   SECURITY_PERMISSIVE: {
     meaning:
       'Nodes accept TLS and credentials, but a caller without credentials may still do everything. This is a notice: it does not change the verdict.',

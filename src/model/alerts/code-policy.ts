@@ -128,6 +128,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   META_ONE_MACHINE: chosen,
   META_ONE_ZONE: chosen,
   GATEWAY_PLAIN_HTTP: chosen,
+  PROXY_UNTRUSTED: chosen,
   NODE_MAINTENANCE: 'The work is planned. A node that is still down when the maintenance ends is reported.',
   ADDRESS_SUSPENDED: reminder,
   ALERTS_MISSING: 'No target could receive it.',

@@ -48,6 +48,8 @@ export interface GatewaySecurity {
   readonly certificates: readonly CertificateValidity[]
   /** It serves plain HTTP beyond loopback, and its options name neither a proxy nor that this is intended. */
   readonly isExposed: boolean
+  /** The address of a proxy that is not trusted and has lately forwarded signed requests. */
+  readonly untrustedProxy?: string
 }
 
 export const gatewayWorkersMax = 64

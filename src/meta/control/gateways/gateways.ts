@@ -50,6 +50,8 @@ interface Known {
   isSuspected?: boolean
   /** From its last heartbeat. It stays while the gateway is down, because an expired certificate may be the cause. */
   security?: GatewaySecurity | undefined
+  /** Kept apart, because each worker sends heartbeats and only some may have seen the proxy. */
+  proxy?: { readonly address: string; readonly heardMs: number }
   /** Undefined until it reports in this term, and for an older gateway. */
   report?: MachineReport | undefined
 }
@@ -138,6 +140,7 @@ export class Gateways {
     known.closedMs = undefined
     known.isSuspected = false
     known.security = security
+    if (security?.untrustedProxy) known.proxy = { address: security.untrustedProxy, heardMs: known.heardMs }
     this.#setDue(known, known.heardMs + gatewayTimes.silenceMs - confirmMs)
     if (known.report === undefined && machine !== undefined) {
       known.report = machine
@@ -183,6 +186,15 @@ export class Gateways {
       const { certificates = [], isExposed = false } = this.#known.get(id)?.security ?? {}
       return { id, certificates, isExposed: isExposed && state === 'up' }
     })
+  }
+
+  /** The proxies that the gateways report as not trusted. Sorted. */
+  untrustedProxies(): string[] {
+    const sinceMs = this.#context.nowMs() - gatewayTimes.silenceMs
+    const addresses = [...this.#known.values()].flatMap(({ proxy }) =>
+      proxy !== undefined && proxy.heardMs > sinceMs ? proxy.address : [],
+    )
+    return [...new Set(addresses)].sort()
   }
 
   samples(): Sample[] {

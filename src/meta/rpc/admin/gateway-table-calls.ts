@@ -24,6 +24,9 @@ function machineOf({ name, declared, boot }: MachineReport): MachineReport {
   throw new StoreError('INVALID_ARGUMENT', 'field machine has an invalid name or boot id')
 }
 
+/** Of an IPv6 address with a zone. */
+const addressLengthMax = 64
+
 function identityOf({ id, address, version, startedMs, machine }: holdfast.v1.AnnounceGatewayRequest): GatewayIdentity {
   checkGatewayId(id)
   return {
@@ -50,7 +53,7 @@ export function createGatewayTableCalls(
       const gateways = await table()
       // A stream that has closed meanwhile would never report it.
       caller.check()
-      const security = { certificates: reportedCertificates(request.certificates), isExposed: request.isExposed }
+      const security = { certificates: reportedCertificates(request.certificates), isExposed: request.isExposed, untrustedProxy: request.untrustedProxy.slice(0, addressLengthMax) }
       if (request.isLeaving) await gateways.leave(identity)
       else gateways.heartbeat(identity, caller.stream, security)
       return {}

@@ -358,6 +358,8 @@ export class Members {
     const taken = (): NodeId | undefined => {
       const { view } = core
       if (view.role === 'leader' && view.term === term) return view.transferring ? undefined : onTimeout()
+      // This node can win the election that a slow successor has started.
+      if (view.leader === self.node) return onTimeout()
       return view.leader === '' ? undefined : view.leader
     }
     const { tickMs, electionTicks, electionSpreadTicks } = config.raft

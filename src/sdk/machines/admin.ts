@@ -48,22 +48,26 @@ function listOf({ machines, memberCount }: holdfast.v1.MachineList): MachineList
 
 export function createMachinesAdmin(env: Env, meta: MetaCaller): MachinesAdmin {
   const { clock } = env
-  const direct = (action: string, name: string, options: MaintainMachineOptions): Promise<MachineDirected> =>
+  const ask = (action: string, name: string, options: MaintainMachineOptions): Promise<holdfast.v1.DirectMachineReply> =>
     within(clock, options, `${action} a machine`, async (signal) => {
       const { forMs = 0, force = false } = options
       checkText(name, 'the name of the machine')
       checkWholeNumber(forMs, 'forMs')
       // Find the leader with a quick call, so that the long timeout is not spent on a dead node.
       await meta.call('listMachines', {}, { signal })
-      const { nodes, leader } = await meta.call('directMachine', { name, action, forMs, force }, { signal, attemptMs })
-      return { nodes: [...nodes], leader: leader || null }
+      return await meta.call('directMachine', { name, action, forMs, force }, { signal, attemptMs })
     })
+  const direct = async (action: string, name: string, options: MaintainMachineOptions): Promise<MachineDirected> => {
+    const { nodes, leader } = await ask(action, name, options)
+    return { nodes: [...nodes], leader: leader || null }
+  }
   return {
     list: (options = {}) =>
       within(clock, options, 'list machines', async (signal) =>
         listOf(await meta.call('listMachines', {}, { signal })),
       ),
     maintain: (name, options = {}) => direct('maintain', name, options),
+    stopHarms: async (name, options = {}) => [...(await ask('check', name, options)).harms],
     activate: (name, options = {}) => direct('activate', name, options),
     remove: (name, options = {}) =>
       within(clock, options, 'remove a machine', (signal) =>

@@ -64,6 +64,8 @@ export interface MachinesAdmin {
   list(options?: CallLimits): Promise<MachineList>
   /** Puts its storage nodes in maintenance and moves the leadership away. No member is replaced meanwhile. */
   maintain(name: string, options?: MaintainMachineOptions): Promise<MachineDirected>
+  /** What a stop of the machine would do now, such as stopping the cluster. `maintain` refuses unless this is empty. */
+  stopHarms(name: string, options?: CallLimits): Promise<string[]>
   /** Ends a maintenance or an unfinished removal. */
   activate(name: string, options?: CallLimits): Promise<MachineDirected>
   /**

@@ -1,7 +1,8 @@
 /**
  * `holdfast server --systemd`: prepares the machine as root, and leaves the server running under its unit.
  *
- * Invariants: root writes no file of the server. A ready server restarts only if the command changes its options.
+ * Invariants: root writes no file of the server. A ready server restarts only if the command changes its options,
+ * and the cluster can spare it.
  */
 
 import { existsSync } from 'node:fs'
@@ -33,6 +34,7 @@ import { withDiskReport } from './disk-report.ts'
 import { nextSteps } from './next-steps.ts'
 import { entriesOf, giveTo, planOwnership } from './ownership.ts'
 import { checkSandbox, link, needsLink } from './paths.ts'
+import { checkRunningServer } from './restart-check.ts'
 import type { SetupRequest } from './setup-socket.ts'
 import { type Ready, startUnit } from './start-unit.ts'
 import { checkSystem, runProgram, serverUnit, serviceOwner, unitPid } from './system.ts'
@@ -74,7 +76,7 @@ async function requestOf(setup: Setup, surroundings: Surroundings): Promise<Setu
   const { start, settings, state } = setup
   const { byName, places } = start.values
   // The default disk is in the data directory, and must have the path that later starts give it.
-  const own = ['json', 'verbose', 'token-file', 'master-key-file', ...('disk' in places ? [] : ['data'])]
+  const own = ['json', 'verbose', 'yes', 'token-file', 'master-key-file', ...('disk' in places ? [] : ['data'])]
   const options = Object.entries({ ...byName, ...settings.saved, data: settings.dir })
   let masterKeys: Uint8Array[] = []
   try {
@@ -175,8 +177,11 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   })
   for (const [name, value] of Object.entries(state.current.options))
     if (!(name in settings.saved)) start.warn(`this command resets --${name}, which was ${String(value)}`)
+  const running = await keepRunning(setup, request)
+  const unchecked = running !== undefined || switchOf(values, 'yes') ? undefined : await checkRunningServer(dir)
+  if (unchecked !== undefined) start.warn(unchecked)
   const ready =
-    (await keepRunning(setup, request)) ??
+    running ??
     (await startUnit(request, uid, { say, stopped: start.stopped }).catch(async (error: unknown) => {
       if (!isStoreError(error) || error.code !== 'LOCKED')
         await afterFailure(dir, wasEnabled, say).catch(() => undefined)

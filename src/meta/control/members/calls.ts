@@ -9,7 +9,7 @@ import { chosenTime } from '../../rpc/requests.ts'
 import type { Leadership } from '../leadership.ts'
 import { maintenanceMaxMs } from '../placement/node-actions.ts'
 import { listMachines } from './machine-list.ts'
-import { activateMachine, maintainMachine } from './machine-maintenance.ts'
+import { activateMachine, checkMachineStop, maintainMachine } from './machine-maintenance.ts'
 import { removeMachine } from './machine-removal.ts'
 import { withNodesAttached } from './first-attach.ts'
 
@@ -24,12 +24,13 @@ export function createMachineCalls(
     listMachines: async () => listMachines(await leader()),
     directMachine: async (request, _ticket, caller) => {
       const { name, force } = request
-      const action = nameOf(request.action, ['maintain', 'activate'] as const, 'action')
+      const action = nameOf(request.action, ['maintain', 'activate', 'check'] as const, 'action')
       const forMs = request.forMs === 0 ? 0 : chosenTime(request.forMs, 'maintenance', maintenanceMaxMs)
       const parts = await withNodesAttached(await leader())
-      return parts.context.scans.during(caller, () =>
-        action === 'maintain' ? maintainMachine(parts, name, forMs, force) : activateMachine(parts, name),
-      )
+      return parts.context.scans.during(caller, () => {
+        if (action === 'check') return checkMachineStop(parts, name)
+        return action === 'maintain' ? maintainMachine(parts, name, forMs, force) : activateMachine(parts, name)
+      })
     },
     removeMachine: async ({ name, force, acceptLoss, joinedMs }, _ticket, caller) => {
       const request = { name, force, acceptLoss, joinedMs: safeCounter(joinedMs, 'joined_ms') }

@@ -12,7 +12,36 @@ import { canAppend, logFaults } from '../../../model/members/log-faults.ts'
 
 type Reply = holdfast.v1.DirectMachineReply.$Properties
 
-/** Throws NOT_FOUND, or CONDITION_FAILED if a stop of the machine would do harm and is not forced. */
+interface Stop {
+  readonly view: MachineView
+  readonly views: readonly MachineView[]
+  /** The members of the machines that stay in service. */
+  readonly others: readonly PeerStatus[]
+  readonly harms: string[]
+}
+
+/** Throws NOT_FOUND. With `force`, it looks for no harm. */
+async function judgeStop(parts: MachineParts, name: string, force: boolean): Promise<Stop> {
+  const target = findMachine(machineViews(parts), name)
+  const ofData = force ? [] : await dataHarms(parts, target)
+  // The proof comes last, because the check of the data can take minutes.
+  if (target.members.length > 0) await parts.context.replicator.proveLogs?.()
+  const views = machineViews(parts)
+  const view = findMachine(views, name)
+  const others = views.filter((one) => one !== view && !isInMaintenance(one)).flatMap(({ members }) => members)
+  return { view, views, others, harms: force ? [] : [...ofData, ...quorumHarms(parts, view, others)] }
+}
+
+/** The check of `maintainMachine` alone. Throws NOT_FOUND. */
+export async function checkMachineStop(parts: MachineParts, name: string): Promise<Reply> {
+  const { view, harms } = await parts.nodeAdmin.exclusively(() => judgeStop(parts, name, false))
+  return { nodes: view.nodes.map(({ id }) => id), harms }
+}
+
+/**
+ * Throws NOT_FOUND, CONDITION_FAILED if a stop of the machine would do harm and is not forced, or TIMEOUT if the
+ * leadership stays on it.
+ */
 export async function maintainMachine(
   parts: MachineParts,
   name: string,
@@ -20,15 +49,8 @@ export async function maintainMachine(
   force: boolean,
 ): Promise<Reply> {
   const { nodeAdmin, context } = parts
-  const { nodes, successors } = await nodeAdmin.exclusively(async () => {
-    const target = findMachine(machineViews(parts), name)
-    const ofData = force ? [] : await dataHarms(parts, target)
-    // The proof comes last, because the check of the data can take minutes.
-    if (target.members.length > 0) await context.replicator.proveLogs?.()
-    const views = machineViews(parts)
-    const view = findMachine(views, name)
-    const others = views.filter((one) => one !== view && !isInMaintenance(one)).flatMap(({ members }) => members)
-    const harms = force ? [] : [...ofData, ...quorumHarms(parts, view, others)]
+  const { nodes, members, successors } = await nodeAdmin.exclusively(async () => {
+    const { view, views, others, harms } = await judgeStop(parts, name, force)
     if (harms.length > 0) {
       const advice =
         faultAdvice(views.filter((one) => one !== view)) ??
@@ -38,10 +60,15 @@ export async function maintainMachine(
     for (const { id } of view.nodes) await nodeAdmin.setMode(id, 'maintenance', forMs)
     const leads = view.members.some(({ role }) => role === 'leader')
     const able = others.filter((peer) => leads && peer.role === 'follower' && canAppend(peer))
-    return { nodes: view.nodes.map(({ id }) => id), successors: able.sort((a, b) => b.match - a.match) }
+    const nodes = view.nodes.map(({ id }) => id)
+    return { nodes, members: view.members, successors: able.sort((a, b) => b.match - a.match) }
   })
   const [successor] = successors
-  return { nodes, leader: successor === undefined ? '' : await context.replicator.transfer(successor.id) }
+  const leader = successor === undefined ? '' : await context.replicator.transfer(successor.id)
+  if (!members.some(({ id }) => id === leader)) return { nodes, leader }
+  throw new StoreError('TIMEOUT', `maintain ${name}: its meta node ${leader} won the election: try again`, {
+    outcome: 'definite',
+  })
 }
 
 /** What clients would lose during a short stop of a machine of a healthy cluster. Throws NOT_FOUND. */

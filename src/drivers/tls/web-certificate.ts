@@ -27,6 +27,12 @@ export interface SniCertificate {
   close(): void
 }
 
+/** Paths. */
+export interface CertificateFiles extends WebCertificate {
+  /** Served while the files have never been usable. */
+  readonly fallback?: WebCertificate | undefined
+}
+
 export interface CheckedPair {
   readonly leaf: X509Certificate
   readonly context: SecureContext
@@ -46,12 +52,12 @@ export function checkPair(cert: Pem, key: Pem): CheckedPair {
 }
 
 /** `files` holds paths. */
-async function load(files: WebCertificate, before?: Loaded): Promise<Loaded> {
+async function load(files: WebCertificate, before?: Loaded, checksDates = true): Promise<Loaded> {
   const cert = await readPem('certificate', files.cert)
   const key = await readPem('private key', files.key)
   if (cert.text === before?.cert && key.text === before.key) return before
   const validity = validityOf(checkPair(cert, key).leaf)
-  const problem = validityProblem(validity, Date.now())
+  const problem = checksDates ? validityProblem(validity, Date.now()) : undefined
   if (problem !== undefined) throw refused(cert, problem)
   return { cert: cert.text, key: key.text, validity: { use: 'https', ...validity } }
 }
@@ -88,16 +94,24 @@ function follow(
   }
 }
 
-/** Throws USAGE if the files are not valid now. Later, invalid files are reported once and the last pair stays. */
+/**
+ * Throws USAGE if the files are not valid now. Later, invalid files are reported once and the last pair stays.
+ * With a fallback, the start is like a later change. An expired pair is then used, so that the status names the true cause.
+ */
 export async function watchWebCertificate(
-  files: WebCertificate,
+  files: CertificateFiles,
   warn: (message: string) => void,
   reloadMs: number = reloadMsDefault,
   tasks?: Tasks,
 ): Promise<WatchedCertificate> {
-  let current = await load(files)
+  const { fallback } = files
+  // The first poll reports a fault.
+  let own = fallback === undefined ? await load(files) : await load(files, undefined, false).catch(() => undefined)
+  let current = own ?? (await load(fallback ?? files))
   const read = async (): Promise<void> => {
-    current = await load(files, current)
+    // The fallback is renewed too.
+    if (own === undefined && fallback !== undefined) current = await load(fallback, current).catch(() => current)
+    current = own = await load(files, own)
   }
   const task = taskOf({ tasks }, 'reload the HTTPS certificate')
   const close = follow(() => stampOf([files.cert, files.key]), read, warn, reloadMs, task)

@@ -8,7 +8,7 @@ import { createClient } from '../../sdk/client.ts'
 import { otherClusterWarning } from '../process/other-cluster.ts'
 import { camelCase, type Start } from '../service/command.ts'
 import { runService } from '../service/run.ts'
-import { type ServiceFlags, serviceSettings } from '../service/settings.ts'
+import { type ServiceFlags, serviceSettings, withFallback } from '../service/settings.ts'
 import { serveConsole } from './console.ts'
 import { oidcSettings } from './console-oidc.ts'
 import { consolePorts } from './console-ports.ts'
@@ -53,7 +53,7 @@ export async function runConsole(
   if ((cert ?? key) !== undefined && certificate === undefined) {
     throw new StoreError('USAGE', 'give --gateway-cert, --gateway-cert-key and --ca together')
   }
-  const settings = { ...found, connection: { meta, ca, certificate } }
+  const settings = withFallback({ ...found, connection: { meta, ca, certificate } }, flags.serverDir)
   const published = followPublic(flags.serverDir)
   const endpointFor = (browserHost: string): string | undefined =>
     flags.serverDir === undefined || flags.s3Endpoint === undefined || environment[s3EndpointVariable]

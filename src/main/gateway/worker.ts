@@ -76,7 +76,7 @@ async function obey(request: WorkerRequest): Promise<unknown> {
 }
 
 // Ctrl-C and systemd signal every process of the group. The parent then tells its workers to drain.
-process.on('SIGINT', () => undefined).on('SIGTERM', () => undefined)
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined)
 process.on('message', (request: WorkerRequest & { readonly id: number }) => {
   const { id } = request
   parentHeardMs = performance.now()

@@ -1,10 +1,12 @@
 /**
- * Serves one port with several processes. This process hands connections to them in turn, and replaces one that dies.
+ * Serves one port with several processes. This process hands connections to them in turn, and replaces one that dies or hangs.
  * A worker stops when its channel to this process closes, so none outlives it.
  */
 
 import cluster, { type Worker } from 'node:cluster'
 import { fileURLToPath } from 'node:url'
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
 import { mergeMetrics } from '../../drivers/telemetry/merge-metrics.ts'
 import type { Admitted } from '../../gateway/access/request-limits.ts'
 import { type ErrorCode, StoreError } from '../../model/errors.ts'
@@ -43,6 +45,8 @@ const metricsMs = 2000
 const unansweredMax = 128
 /** How often this process shows its workers that it runs. They send the gateway's heartbeats. */
 const pulseMs = 1000
+/** A worker that leaves this many pulses unanswered hangs. A count does not grow while this process is paused too. */
+const silentPulsesMax = 15
 
 class WorkerProcess {
   readonly #worker: Worker = cluster.fork()
@@ -51,6 +55,8 @@ class WorkerProcess {
   readonly #loaded: Promise<void>
   #requests = 0
   #isGone = false
+  /** Since its last message. Undefined until it serves, because loading its code blocks it. */
+  #silentPulses: number | undefined
   notReady: string | undefined = 'the gateway is starting'
   /** Resolves to the exit code or signal. */
   readonly exited: Promise<string>
@@ -68,6 +74,7 @@ class WorkerProcess {
     })
     this.#loaded = new Promise((resolve) => {
       this.#worker.on('message', (message: WorkerMessage) => {
+        if (message.kind === 'state' || this.#silentPulses !== undefined) this.#silentPulses = 0
         if (message.kind === 'loaded') resolve()
         else if (message.kind === 'state') this.notReady = message.notReady
         else if (message.kind === 'admitted') relay(message, this)
@@ -102,6 +109,15 @@ class WorkerProcess {
     })
   }
 
+  /** Kills a worker that has been silent for more than `pulsesMax` pulses, and then returns false. */
+  pulse(wasChecked: boolean, pulsesMax: number): boolean {
+    this.ask({ kind: 'pulse', wasChecked }, pulseMs).catch(() => undefined)
+    if (this.#isGone || this.#silentPulses === undefined || ++this.#silentPulses <= pulsesMax) return true
+    this.#silentPulses = undefined
+    this.#worker.process.kill('SIGKILL')
+    return false
+  }
+
   /** A worker that hangs misses notices, so that they do not pile up. */
   tell(notice: AdmittedNotice): void {
     if (this.#waiting.size < unansweredMax) this.ask(notice).catch(() => undefined) // it has died
@@ -129,8 +145,12 @@ export async function startWorkers(settings: ServingSettings, count: number, log
   const workers = Array.from({ length: count }, () => new WorkerProcess(relay, metrics))
   let isStopping = false
   let wasChecked = false
+  const clock = createNodeClock()
   const pulses = setInterval(() => {
-    for (const worker of workers) worker.ask({ kind: 'pulse', wasChecked }, pulseMs).catch(() => undefined)
+    const pulsesMax = silentPulsesMax + allowanceMs(clock) / pulseMs
+    for (const [at, worker] of workers.entries()) {
+      if (!worker.pulse(wasChecked, pulsesMax)) log.warn('a worker of the s3 gateway hangs and is killed', { worker: at + 1 })
+    }
     wasChecked = false
   }, pulseMs)
   const stop = async (): Promise<void> => {

@@ -1,5 +1,6 @@
 /** Stop signals. A separate file, so that handlers are installed before the node's code loads and starts. */
 
+import { isatty } from 'node:tty'
 import { surviveStdoutFailure } from './standard-streams.ts'
 
 /** Hidden flag of servers: the process stops when its stdin closes, so that it never outlives `holdfast up`. */
@@ -30,4 +31,13 @@ export function stopSignal(): Promise<NodeJS.Signals> {
     process.on('SIGTERM', handle)
     process.on('SIGINT', handle)
   })
+}
+
+/**
+ * Operators and the hooks of ACME clients send SIGHUP to reload certificates, whose files are watched anyway. In a terminal
+ * it means that the terminal has closed, and still ends the process. The first process of a container may have one too.
+ */
+export function surviveHangup(): void {
+  const isInTerminal = [0, 1, 2].some((fd) => isatty(fd)) && process.pid !== 1 && process.ppid !== 1
+  if (!isInTerminal) process.on('SIGHUP', () => undefined)
 }

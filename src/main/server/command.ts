@@ -10,6 +10,7 @@ import { declareService, type Service } from '../service/command.ts'
 function serverService(surroundings: Surroundings): Service {
   return {
     options: serverOptions,
+    survivesHangup: true,
     run: async (start) =>
       switchOf(start.values, 'systemd')
         ? (await import('./systemd/command.ts')).runUnderSystemd(start, surroundings)

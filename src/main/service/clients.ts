@@ -96,7 +96,7 @@ export const consoleService = clientService<ConsoleFlags>(consoleOptions, async 
 
 export function addServiceCommands(program: Command, surroundings: Surroundings): void {
   const add = (name: string, service: Service, description: string, ...lines: string[]): void => {
-    declareService(program.command(name), service, surroundings)
+    declareService(program.command(name), { ...service, survivesHangup: true }, surroundings)
       .description(description)
       .addHelpText('after', examples(...lines))
   }

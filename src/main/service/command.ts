@@ -12,7 +12,7 @@ import type { ConfigOption } from '../../config/options.ts'
 import { type ConfigValues, switchOf } from '../../config/values.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import { endWithStdin, stopSignal, stopWithStdin } from '../process/stop-signal.ts'
+import { endWithStdin, stopSignal, stopWithStdin, surviveHangup } from '../process/stop-signal.ts'
 
 /** What a service gets from the process that runs it. */
 export interface Start {
@@ -34,6 +34,8 @@ export interface Service {
   readonly hidden?: (option: ConfigOption) => boolean
   /** The part of the environment that may set options. Default: all. */
   readonly variables?: (environment: Environment) => Environment
+  /** True if SIGHUP ends it only in a terminal. */
+  readonly survivesHangup?: boolean
   /** Resolves when the service has stopped. */
   run(start: Start): Promise<void>
 }
@@ -94,6 +96,7 @@ export function declareService(command: Command, service: Service, surroundings:
     const values = valuesOf(command, service, environment)
     const isJson = values.byName['json'] !== undefined && switchOf(values, 'json')
     if (given[camelCase(endWithStdin)] === true) stopWithStdin()
+    if (service.survivesHangup === true) surviveHangup()
     await service.run({
       values,
       environment,

@@ -4,7 +4,7 @@ import { type CommonOptions, parseTime } from '../../cli/context.ts'
 import { securityOfFlags } from '../../config/client-security.ts'
 import type { Environment } from '../../config/environment.ts'
 import { readMetricsToken } from '../../config/secrets.ts'
-import type { WebCertificate } from '../../drivers/http/http-web.ts'
+import type { CertificateFiles } from '../../drivers/tls/web-certificate.ts'
 import { type HostAndPort, parseListenAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -23,7 +23,7 @@ export interface ServiceFlags extends CommonOptions {
 export interface ServiceSettings {
   readonly connection: Connection
   /** The paths of the certificate for the service's own clients. */
-  readonly tls?: WebCertificate | undefined
+  readonly tls?: CertificateFiles | undefined
   /** The path of a further chain with its key, for its own names. */
   readonly sniCert?: string | undefined
   /** The path of the CAs that sign the certificates of those clients. */
@@ -91,4 +91,12 @@ export function serviceSettings(
       environment,
     ),
   }
+}
+
+/** A child of `holdfast server` shows the certificate of the cluster's CA while that of --tls-cert is faulty. */
+export function withFallback(settings: ServiceSettings, serverDir: string | undefined): ServiceSettings {
+  const { tls, connection } = settings
+  const fallback = connection.certificate
+  if (serverDir === undefined || tls === undefined || tls.cert === fallback?.cert) return settings
+  return { ...settings, tls: { ...tls, fallback } }
 }

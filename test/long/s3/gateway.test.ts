@@ -95,6 +95,24 @@ describe('the S3 gateway as a process', function () {
     for (const pid of pids) expect(() => process.kill(pid, 0)).to.throw('ESRCH')
   })
 
+  it('outlives SIGHUP, and replaces a worker that hangs', async () => {
+    const gateway = spawnCli(['s3', '--dir', dir, '--listen', '127.0.0.1:0', '--workers', '2', '--json'])
+    started.push(gateway)
+    const line = await until('it is ready', () => /^\{"ready".*/m.exec(gateway.output())?.[0])
+    const { admin } = JSON.parse(line) as { admin: string }
+    const workers = (): number[] =>
+      readFileSync(`/proc/${gateway.pid}/task/${gateway.pid}/children`, 'utf8').trim().split(' ').map(Number)
+    const [hung, other] = workers()
+    for (const pid of [gateway.pid, ...workers()]) process.kill(pid, 'SIGHUP')
+    process.kill(hung!, 'SIGSTOP')
+    await until('the worker is killed', () => gateway.output().includes('hangs and is killed'), 60_000)
+    await until('it is replaced', async () => {
+      const { text } = await sendRaw(admin, { path: '/metrics' })
+      return text.match(/^holdfast_s3_ready.* 1$/gm)?.length === 2
+    })
+    expect(workers()).to.include(other).and.not.include(hung)
+  })
+
   for (const workers of ['1', '2']) {
     it(`serves during --drain-delay while /readyz fails, with ${workers} workers`, async () => {
       const flags = ['--listen', '127.0.0.1:0', '--workers', workers, '--drain-delay', '3s', '--json']

@@ -66,15 +66,22 @@ export function takeEnvironment(): NodeJS.ProcessEnv {
 }
 
 /** A faulty variable or file would otherwise stop a child at every start. Returns warnings. */
-async function checkChildSettings({ certificate, metricsTokenFile }: ServerSettings): Promise<readonly string[]> {
+async function checkChildSettings({ certificate, metricsTokenFile }: ServerSettings, state: SavedState): Promise<readonly string[]> {
   const optional = [...metaOptions, ...storageOptions].filter(({ required }) => required !== true)
   const { warnings } = loadConfig(optional, { flags: {}, environment: process.env })
   if (metricsTokenFile !== undefined) readMetricsToken(metricsTokenFile)
-  if (certificate !== undefined) {
-    const { watchWebCertificate } = await import('../../../drivers/tls/web-certificate.ts')
+  if (certificate === undefined) return warnings
+  const { watchWebCertificate } = await import('../../../drivers/tls/web-certificate.ts')
+  try {
     ;(await watchWebCertificate(certificate, () => undefined)).close()
+    return warnings
+  } catch (error) {
+    // New options are refused. A missed renewal must not keep the nodes down after a reboot.
+    const { options } = state.current
+    if (options['tls-cert'] !== certificate.cert || options['tls-key'] !== certificate.key) throw error
+    const { message } = asStoreError(error, 'read --tls-cert')
+    return [...warnings, `clients may refuse S3 and the console until --tls-cert is replaced: ${message}`]
   }
-  return warnings
 }
 
 /** Throws WRONG_CLUSTER if a machine that has joined is given a token of another cluster. */
@@ -107,7 +114,7 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
   const disksEnv = await createDisksEnv()
   const settings =
     joined === undefined ? given : await recallSettings(disksEnv, values, state, joined.assignment, hasToken)
-  const warnings = [...values.warnings, ...state.warnings, ...(await checkChildSettings(settings))]
+  const warnings = [...values.warnings, ...state.warnings, ...(await checkChildSettings(settings, state))]
   const wanted = countsOf(settings, environment)
   const action = actionOf(settings, state, joined !== undefined)
   const presets = readPresets(environment, action === 'init')

@@ -1,14 +1,17 @@
 /** A gateway's default id, and its heartbeat to a leader that does or does not list it. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'chai'
 import { createGrpcServer } from '../../src/drivers/grpc/server.ts'
 import { createNodeEnv } from '../../src/main/compose.ts'
 import { Heartbeat } from '../../src/sdk/admin/gateway-heartbeat.ts'
 import { defaultGatewayId } from '../../src/main/gateway/identity.ts'
+import { gatewayTimes } from '../../src/model/gateways/gateways.ts'
 import { isNodeId } from '../../src/model/ids.ts'
 import { MetaClient } from '../../src/sdk/meta/session.ts'
 import { metaMethods } from '../../src/wire/methods.ts'
 import { silentLog } from '../support/fakes/sinks.ts'
+import { until } from '../support/processes.ts'
 import { useGateway } from '../support/s3/gateway.ts'
 
 const identity = { id: 'g1', address: 'http://127.0.0.1:7480', version: '1.0.0', startedMs: 1 }
@@ -34,6 +37,21 @@ describe('the heartbeat of a gateway', () => {
     expect(gateways.find(({ id }) => id === 'twin')).to.include({ address: first.endpoint, state: 'up' })
     await first.stop()
     expect(await listed()).to.not.include('twin')
+  })
+
+  it('names a proxy that is not trusted and forwards signed requests', async () => {
+    const trusting = await kit.addGateway({ settings: { id: 'trusting', trustedProxies: ['127.0.0.1'] } })
+    const request = { path: '/', headers: { 'x-forwarded-for': '192.0.2.7' } }
+    const notice = async (): Promise<string | undefined> =>
+      (await kit.store.admin.status()).notices.find(({ code }) => code === 'PROXY_UNTRUSTED')?.summary
+    await kit.send({ ...request, endpoint: trusting.endpoint })
+    await kit.send({ ...request, as: 'anonymous' })
+    // Nothing shows that a heartbeat without a proxy has arrived.
+    await sleep(1.5 * gatewayTimes.heartbeatMs)
+    expect(await notice()).to.equal(undefined)
+    await kit.send(request)
+    expect(await until('the proxy is reported', notice)).to.match(/^127\.0\.0\.1 forwards S3 requests/)
+    await trusting.stop()
   })
 
   it('is refused if a field is malformed', async () => {

@@ -10,7 +10,7 @@ import { connect } from '../../src/main/index.ts'
 import { allow } from '../core/auth/kit.ts'
 import { runHoldfast } from '../support/command-line.ts'
 import { SecureSite, type SiteUser, verdictOf } from '../support/permissions/site.ts'
-import { until } from '../support/processes.ts'
+import { spawnCli, until } from '../support/processes.ts'
 
 function postForm(user: SiteUser, bucket: string): Promise<string> {
   const { accessKeyId, secretAccessKey, sessionToken = '' } = user.key
@@ -82,6 +82,23 @@ describe('real processes: temporary keys', () => {
       logs().includes('"parent":"ann+s3@example.org","session":"job","scoped":true'),
     )
     expect(logs()).to.not.contain(session.key.sessionToken)
+  })
+
+  it('shortens a share link to the expiry of its key', async () => {
+    await site.admin.access.users.add('sharer', { policies: ['ownbuckets'] })
+    const keyExpiresMs = Date.now() + 3_600_000
+    const { store, key, endpoint } = await site.as(
+      await site.admin.access.keys.add('sharer', { expiresMs: keyExpiresMs }),
+    )
+    await store.buckets.create('shared')
+    await store.put('shared', 'k', 'content')
+    const env = { HOLDFAST_ACCESS_KEY: key.accessKeyId, HOLDFAST_SECRET_KEY: key.secretAccessKey }
+    const args = ['share', 'shared/k', '--expires', '7d', '--json', '--dir', site.dir, '--endpoint', endpoint]
+    const { stdout, stderr } = await spawnCli(args, { env }).ended
+    expect(stderr).to.include('the link ends with your key')
+    const { url, expiresMs } = JSON.parse(stdout) as { url: string; expiresMs: number }
+    expect(expiresMs).to.be.within(keyExpiresMs - 1000, keyExpiresMs)
+    expect(Number(new URL(url).searchParams.get('X-Amz-Expires'))).to.be.at.most(3600)
   })
 
   it('prints a narrowed key as the variables of a shell with assume-role', async () => {

@@ -22,6 +22,12 @@ export const access: readonly Mutant[] = [
     { by: 'test', file: 'test/cli/lost-replies/sessions.test.js' },
     [' && isStoredSuccess(stored)', ''],
   ),
+  mutant(
+    'gateway: a transfer outlives its revoked key',
+    'gateway/access/key-watch.js',
+    { by: 'test', file: 'test/gateway/access/key-watch.test.js' },
+    ['this.#refusal = error;', ';'],
+  ),
   mutant('guard: a node that is cut off keeps allowing calls', guard, identity, [
     '!this.#guard.freshness.isFresh() || ',
     '',

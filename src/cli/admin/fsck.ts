@@ -95,7 +95,13 @@ export function showFsck(found: Fsck): string {
           ...(stripes > 0 ? [showReturn(lostRange)] : []),
         ]
       },
-      ['OBJECT', ruined === 0 ? 'UNAVAILABLE BYTES' : 'LOST BYTES', 'SINCE (UTC)', 'CHUNK', ...(stripes > 0 ? ['IF THE DISKS RETURN'] : [])],
+      [
+        'OBJECT',
+        ruined === 0 ? 'UNAVAILABLE BYTES' : 'LOST BYTES',
+        'SINCE (UTC)',
+        'CHUNK',
+        ...(stripes > 0 ? ['IF THE DISKS RETURN'] : []),
+      ],
     ),
     ...shown(
       found.badCopies,

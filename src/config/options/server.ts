@@ -32,7 +32,10 @@ const startOptions: readonly ConfigOption[] = [
     ...flag('systemd', 'as root: prepare the directories, run the server under systemd, and exit when it is ready'),
     flagOnly: true,
   },
-  { ...flag('yes', 'with --systemd: restart for other options even if the cluster needs this machine now'), flagOnly: true },
+  {
+    ...flag('yes', 'with --systemd: restart for other options even if the cluster needs this machine now'),
+    flagOnly: true,
+  },
   file('token-file', 'file with the token for --join (or set HOLDFAST_TOKEN to the token); --systemd asks for it'),
   {
     ...flag(

@@ -11,6 +11,7 @@ import type { Clock } from '../../ports/clock.ts'
 import type { RawWebRequest } from '../../ports/web.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { GatewayAccess, Signer as SigningKey } from '../access/gateway-access.ts'
+import { KeyWatch } from '../access/key-watch.ts'
 import type { RequestLimits } from '../access/request-limits.ts'
 import type { DigestParts } from './body-digests.ts'
 import type { BodyEntry, Form, Operation, S3Call } from './call.ts'
@@ -38,6 +39,7 @@ export interface Progress {
   head?: RequestHead
   operation?: Pick<Operation, 'name'>
   key?: SigningKey
+  keyWatch?: KeyWatch
   payload?: RequestPayload
 }
 
@@ -72,8 +74,10 @@ export class Calls {
   async #prove(progress: Progress, claim: Claim, token: string | undefined): Promise<Caller> {
     const key = await this.#parts.access.findSigner(claim.accessKeyId, token)
     claim.verify(this.#signer, key.secret)
+    const caller = { claim, key }
     progress.key = key
-    return { claim, key }
+    progress.keyWatch = new KeyWatch(this.#parts.clock, key.expiresMs, () => this.#current(caller))
+    return caller
   }
 
   /** The call of a request whose caller is authenticated. */
@@ -93,6 +97,8 @@ export class Calls {
       isFramed: headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined,
       open: body.stream,
       free: body.free,
+      // A form names its key in the body.
+      check: () => progress.keyWatch?.check(),
       isFromClient: true,
       chunks: caller && (() => caller.claim.chunks?.(this.#signer, caller.key.secret)),
     })

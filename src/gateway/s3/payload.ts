@@ -38,6 +38,8 @@ export interface BodySource {
   readonly open: () => AsyncIterable<Uint8Array>
   /** Frees a piece that is no longer used. */
   readonly free?: ((piece: Uint8Array) => void) | undefined
+  /** Called for each piece. Rejects if the sender may no longer send. */
+  readonly check?: () => Promise<void> | undefined
   /** A timeout or a cancellation of `open` is then the client's fault. */
   readonly isFromClient: boolean
   /** Undefined unless the request is signed with SigV4. */
@@ -155,6 +157,8 @@ export class RequestPayload implements Payload {
     let last: Uint8Array | undefined
     try {
       for await (const raw of this.#source.open()) {
+        const checked = this.#source.check?.()
+        if (checked !== undefined) await checked
         for (const piece of decoder?.push(raw) ?? [raw]) {
           if (piece.length === 0) continue
           this.receivedBytes += piece.length

@@ -164,6 +164,8 @@ export class S3Server {
     if (served.request.signal.aborted) await source.return?.()
     const next = async (): Promise<IteratorResult<Uint8Array>> => {
       try {
+        const checked = served.keyWatch?.check()
+        if (checked !== undefined) await checked
         const step = first ?? (await source.next())
         first = undefined
         if (step.done !== true) served.sentBytes += step.value.length

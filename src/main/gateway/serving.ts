@@ -113,7 +113,11 @@ async function listen(
     meta: connection.meta,
     members,
     identity: () => identityOf(settings, server.port),
-    security: () => ({ certificates: certificates(), isExposed: settings.isExposed === true, untrustedProxy: s3.untrustedProxy.address }),
+    security: () => ({
+      certificates: certificates(),
+      isExposed: settings.isExposed === true,
+      untrustedProxy: s3.untrustedProxy.address,
+    }),
     isSupervised: overrides.isSupervised ?? (() => true),
     needed: copiesNeeded(write ?? 'quorum', copiesDefault),
     onReadiness: overrides.onReadiness,

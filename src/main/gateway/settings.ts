@@ -9,7 +9,14 @@ import { isMachineName, machineNameRule } from '../../model/disks/machine.ts'
 import { gatewayIdRule, gatewayWorkersMax } from '../../model/gateways/gateways.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { type WriteConcern, writeConcerns } from '../../model/states.ts'
-import { invalidFlag, numberOf, type ServiceFlags, type ServiceSettings, serviceSettings, withFallback } from '../service/settings.ts'
+import {
+  invalidFlag,
+  numberOf,
+  type ServiceFlags,
+  type ServiceSettings,
+  serviceSettings,
+  withFallback,
+} from '../service/settings.ts'
 
 export interface GatewayFlags extends ServiceFlags {
   readonly id?: string
@@ -130,10 +137,13 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     drainDelayMs: isZero(flags.drainDelay) ? 0 : parseTime(flags.drainDelay, '--drain-delay'),
     workers,
     hasPortPair: flags.adminPort === undefined,
-    ...withFallback(serviceSettings(
-      { ...flags, adminPort: flags.adminPort ?? String(port && port + adminPortOffset) },
-      environment,
-      host,
-    ), flags.serverDir),
+    ...withFallback(
+      serviceSettings(
+        { ...flags, adminPort: flags.adminPort ?? String(port && port + adminPortOffset) },
+        environment,
+        host,
+      ),
+      flags.serverDir,
+    ),
   }
 }

@@ -149,7 +149,8 @@ export async function startWorkers(settings: ServingSettings, count: number, log
   const pulses = setInterval(() => {
     const pulsesMax = silentPulsesMax + allowanceMs(clock) / pulseMs
     for (const [at, worker] of workers.entries()) {
-      if (!worker.pulse(wasChecked, pulsesMax)) log.warn('a worker of the s3 gateway hangs and is killed', { worker: at + 1 })
+      if (!worker.pulse(wasChecked, pulsesMax))
+        log.warn('a worker of the s3 gateway hangs and is killed', { worker: at + 1 })
     }
     wasChecked = false
   }, pulseMs)

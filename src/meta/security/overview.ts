@@ -123,7 +123,11 @@ export function namesOf(nodes: readonly NodeOverview[]): string {
 }
 
 /** Findings that leave the verdict alone, because open clusters are valid and their scripts read it. */
-export function securityNotices(overview: Overview, exposedGateways: readonly string[] = [], untrustedProxies: readonly string[] = []): HealthFinding[] {
+export function securityNotices(
+  overview: Overview,
+  exposedGateways: readonly string[] = [],
+  untrustedProxies: readonly string[] = [],
+): HealthFinding[] {
   const { nodes } = overview
   const notices: HealthFinding[] = []
   const open = nodes.filter(({ mode, isExposed }) => mode === 'off' && isExposed)

@@ -48,7 +48,11 @@ function listOf({ machines, memberCount }: holdfast.v1.MachineList): MachineList
 
 export function createMachinesAdmin(env: Env, meta: MetaCaller): MachinesAdmin {
   const { clock } = env
-  const ask = (action: string, name: string, options: MaintainMachineOptions): Promise<holdfast.v1.DirectMachineReply> =>
+  const ask = (
+    action: string,
+    name: string,
+    options: MaintainMachineOptions,
+  ): Promise<holdfast.v1.DirectMachineReply> =>
     within(clock, options, `${action} a machine`, async (signal) => {
       const { forMs = 0, force = false } = options
       checkText(name, 'the name of the machine')

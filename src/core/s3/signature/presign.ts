@@ -62,5 +62,7 @@ export function presignUrl(hashing: Hashing, request: PresignRequest): string {
 
 /** How long a link works that is asked for `seconds`. It ends with the key that signs it. */
 export function linkSeconds(seconds: number, nowMs: number, keyExpiresMs: number | undefined): number {
-  return keyExpiresMs === undefined ? seconds : Math.min(seconds, Math.max(1, Math.floor((keyExpiresMs - nowMs) / 1000)))
+  return keyExpiresMs === undefined
+    ? seconds
+    : Math.min(seconds, Math.max(1, Math.floor((keyExpiresMs - nowMs) / 1000)))
 }

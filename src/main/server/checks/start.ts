@@ -19,6 +19,7 @@ import { type Action, actionOf, checkTokenCluster, checkUnchanged } from '../../
 import { type Disk, type DisksEnv, inspectDisks } from '../../../server/start/inspect-disks.ts'
 import { keptStorageNodes, planStart, portWaitMs } from '../../../server/start/plan.ts'
 import type { ProcessCounts } from '../../../server/start/process-counts.ts'
+import { asStoreError } from '../../../model/errors.ts'
 import type { SavedState } from '../../../server/start/saved-state.ts'
 import { readToken } from '../../enrollment/token-file.ts'
 import { createDisksEnv } from '../../node/disks/disk-paths.ts'
@@ -66,7 +67,10 @@ export function takeEnvironment(): NodeJS.ProcessEnv {
 }
 
 /** A faulty variable or file would otherwise stop a child at every start. Returns warnings. */
-async function checkChildSettings({ certificate, metricsTokenFile }: ServerSettings, state: SavedState): Promise<readonly string[]> {
+async function checkChildSettings(
+  { certificate, metricsTokenFile }: ServerSettings,
+  state: SavedState,
+): Promise<readonly string[]> {
   const optional = [...metaOptions, ...storageOptions].filter(({ required }) => required !== true)
   const { warnings } = loadConfig(optional, { flags: {}, environment: process.env })
   if (metricsTokenFile !== undefined) readMetricsToken(metricsTokenFile)

@@ -53,7 +53,11 @@ export function createGatewayTableCalls(
       const gateways = await table()
       // A stream that has closed meanwhile would never report it.
       caller.check()
-      const security = { certificates: reportedCertificates(request.certificates), isExposed: request.isExposed, untrustedProxy: request.untrustedProxy.slice(0, addressLengthMax) }
+      const security = {
+        certificates: reportedCertificates(request.certificates),
+        isExposed: request.isExposed,
+        untrustedProxy: request.untrustedProxy.slice(0, addressLengthMax),
+      }
       if (request.isLeaving) await gateways.leave(identity)
       else gateways.heartbeat(identity, caller.stream, security)
       return {}

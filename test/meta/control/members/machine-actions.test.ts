@@ -6,6 +6,7 @@ import { machineKeys } from '../../../../src/core/meta/machines/schema.ts'
 import { revocationsRecord } from '../../../../src/core/meta/schema/access-records.ts'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import { Heartbeat } from '../../../../src/sdk/admin/gateway-heartbeat.ts'
+import { checkRestart } from '../../../../src/server/start/may-restart.ts'
 import { bystander } from '../../../../src/sim/cluster/run.ts'
 import { collect } from '../../../sdk/objects/kit.ts'
 import { placeOf, Servers } from './kit.ts'
@@ -237,5 +238,26 @@ describe('the maintenance of a machine', () => {
     expect(await statesOf(servers)).to.equal('a maintenance, b up, c up')
     await servers.pass(125_000)
     expect(await statesOf(servers)).to.equal('a up, b up, c up')
+  })
+
+  it('lends its check to a restart for other options, which changes nothing', async () => {
+    const servers = await Servers.of('abc')
+    const { machines } = servers.store.admin
+    expect(await servers.wait(checkRestart(machines, 'b'))).to.equal(undefined)
+    expect(await statesOf(servers)).to.equal('a up, b up, c up')
+    servers.machine('c').crash()
+    await servers.pass(5000)
+    expect(await servers.refusal(checkRestart(machines, 'b'))).to.match(
+      /not done: restart b: .*the cluster would stop, because 1 of the 2 .* or give --yes$/,
+    )
+    servers.machine('a').crash()
+    expect(await servers.wait(checkRestart(machines, 'b'))).to.include('restarts without a check')
+  })
+
+  it('does not hold back the restart of a single machine', async () => {
+    const servers = await Servers.of('a')
+    const { machines } = servers.store.admin
+    expect((await servers.wait(machines.stopHarms('a'))).join()).to.include('the cluster would stop')
+    expect(await servers.wait(checkRestart(machines, 'a'))).to.equal(undefined)
   })
 })

@@ -172,6 +172,15 @@ export const healthCodes = {
     undo: '`holdfast node activate ID` ends a drain.',
     page: 'disks.md#shared-filesystems',
   },
+  DRIVE_SHARED: {
+    meaning:
+      'Several disks are partitions or logical volumes of one drive, whose failure destroys every copy on them. This is a notice: it does not change the verdict.',
+    check: '`holdfast disk ls` shows the serial number of each drive, and `lsblk` its partitions.',
+    act: 'Add disks on drives of their own, then remove all but one of those that share a drive.',
+    verify: 'The notice clears.',
+    undo: 'Add the removed disk again.',
+    page: 'disks.md#shared-filesystems',
+  },
   STRIPES_NEED_NODE: {
     meaning:
       'Each member of an erasure-coded stripe needs its own node, or in a small cluster its own disk, and too few are in service. The data is readable, but survives fewer failures until there is another.',

@@ -7,6 +7,7 @@ import { type DriveReport, smartStates } from '../../model/drives/drive.ts'
 import { judgeSmart } from '../../model/drives/smart.ts'
 import type { Env } from '../../ports/env.ts'
 import { taskOf } from '../../ports/tasks.ts'
+import { driveId, machineId } from '../system/machine-id.ts'
 import { type Drive, drivesOf } from './block-devices.ts'
 
 const resultsFolder = 'run/holdfast-smart-drives'
@@ -61,10 +62,13 @@ export function watchDrives(
   root: string,
 ): (disk: { readonly id: string; readonly path: string }) => DriveReport | undefined {
   const disks = new Map<string, Watched>()
+  const machine = machineId()
   const refresh = async (disk: Watched): Promise<void> => {
     disk.dueMs = Number.POSITIVE_INFINITY
     try {
-      disk.report = await reportDrives(root, await disk.drives)
+      const drives = await disk.drives
+      const names = drives.map(({ name }) => name)
+      disk.report = { ...(await reportDrives(root, drives)), driveId: driveId(machine, names) }
     } finally {
       disk.dueMs = env.clock.monotonicMs() + readEveryMs
     }

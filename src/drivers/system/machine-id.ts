@@ -29,6 +29,11 @@ export function filesystemId(machine: string, device: bigint): string {
   return digest(`${machine} ${device}`)
 }
 
+/** `names`: the kernel's names of the drives under a filesystem. Empty if there is none. */
+export function driveId(machine: string, names: readonly string[]): string {
+  return names.length === 0 ? '' : digest(`${machine} drives ${names.toSorted().join(' ')}`)
+}
+
 /** The host name as a machine name. The kernel accepts any bytes in it. */
 export function hostName(raw: string = hostname()): string {
   const name = raw.toLowerCase()

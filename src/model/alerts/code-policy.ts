@@ -125,6 +125,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   MACHINES_FEW: chosen,
   REPLICAS_LIMITED: chosen,
   FILESYSTEM_SHARED: chosen,
+  DRIVE_SHARED: chosen,
   META_ONE_MACHINE: chosen,
   META_ONE_ZONE: chosen,
   GATEWAY_PLAIN_HTTP: chosen,

@@ -13,6 +13,8 @@ export interface SmartResult {
 export interface DriveReport extends SmartResult {
   /** Empty if it is not known. Those of several drives, as under LVM or RAID, are joined with `+`. */
   readonly serial: string
+  /** Opaque. Disks with the same id are on the same drives, even if those have no serial number. */
+  readonly driveId?: string
 }
 
 export function smartStateOf(text: string): SmartState {

@@ -5,7 +5,9 @@ import { tmpdir, uptime } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { drivesOf } from '../../../src/drivers/drives/block-devices.ts'
-import { reportDrives } from '../../../src/drivers/drives/drive-watch.ts'
+import { reportDrives, watchDrives } from '../../../src/drivers/drives/drive-watch.ts'
+import { createNodeClock } from '../../../src/drivers/system/clock.ts'
+import { until } from '../../support/processes.ts'
 import { MockSystem } from '../../support/server/mock-system.ts'
 
 const passed = { smart_status: { passed: true } }
@@ -52,6 +54,19 @@ describe('the drives of a disk', () => {
     )
     expect(await scan(passed)).to.equal('SATA-1 ok: ')
     expect(await report('/mock/my lvm')).to.match(/^NVME-1\+SATA-1 failing: drive NVME-1: .*reliability is degraded$/)
+  })
+
+  it('have one id for all partitions, also without a serial number', async () => {
+    system.device('sda/sda2', '8:2')
+    system.device('sdb', '8:16')
+    system.mount('/mock/b', '8:2')
+    system.mount('/mock/c', '8:16')
+    const driveOf = watchDrives({ clock: createNodeClock() }, system.root)
+    const idOf = async (path: string): Promise<string | undefined> =>
+      (await until('the drives are known', () => driveOf({ id: path, path }))).driveId
+    const [a, b, c, none] = await Promise.all(['a', 'b', 'c', 'none'].map((name) => idOf(`/mock/${name}`)))
+    expect(a).to.equal(b).and.not.equal(c)
+    expect([a === '', c === '', none === '']).to.deep.equal([false, false, true])
   })
 
   it('fail by a prefailure attribute or unreadable sectors, and not by age', async () => {

@@ -148,6 +148,7 @@ export class FakeNode {
   /** Empty, as from an older node, unless a test sets them. */
   machine = ''
   filesystem = ''
+  driveId = ''
   machineReport: holdfast.v1.MachineReport.$Properties | undefined
   /** Error code for copy commands. Empty means success. */
   copyCode = ''
@@ -290,6 +291,7 @@ export class FakeNode {
       usedBytes: this.usedBytes,
       liveBytes: this.liveBytes,
       filesystem: this.filesystem,
+      driveId: this.driveId,
       freeForNewBytes: this.freeForNewBytes,
       chunks: this.chunks.size,
       chunkIdMax: Math.max(0, ...this.chunks.keys()),

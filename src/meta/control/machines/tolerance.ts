@@ -10,6 +10,7 @@ import { isUnavailable, type NodeView } from '../nodes/views.ts'
 import type { Repair } from '../repair/repair.ts'
 import { type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { dataTolerance } from '../status/data-tolerance.ts'
+import { SharedDrives } from './shared-drives.ts'
 import { locateMetaNodes } from './meta-locations.ts'
 import { machineNotices } from './notices.ts'
 
@@ -56,7 +57,8 @@ export class ToleranceReport {
     const isEmpty = !Number.isFinite(node)
     const { peers, solo } = this.#context.replicator.status()
     const meta = locateMetaNodes(topology, peers)
-    const data = isEmpty ? this.#ofNewData() : { disks: disk, machines: machine, zones: zone }
+    const drives = new SharedDrives([...topology.disks.values()].filter(({ record }) => record.live))
+    const data = drives.tolerance(isEmpty ? this.#ofNewData() : { disks: disk, machines: machine, zones: zone })
     const voters = meta.filter(({ votes }) => votes)
     this.#last = combineTolerance(data, quorumTolerance(voters, solo))
     const storage = this.#members().map(({ machine, record }) => ({
@@ -67,7 +69,7 @@ export class ToleranceReport {
     return {
       canLose: isEmpty ? topology.nodes.size : node,
       tolerance: this.#last,
-      notices: machineNotices(storage, meta, topology.limited(copiesDefault)),
+      notices: [...machineNotices(storage, meta, topology.limited(copiesDefault)), ...drives.notices()],
     }
   }
 

@@ -98,6 +98,7 @@ export function heartbeatFacts(
       path: oneLine(report.path),
       drive: {
         serial: oneLine(report.serial),
+        driveId: oneLine(report.driveId),
         smart: smartStateOf(report.smart),
         smartReason: oneLine(report.smartReason),
       },

@@ -210,6 +210,7 @@ export class Topology {
       this.filesystems.set(disk, usage.filesystem)
       disk.path = usage.path || disk.path
       disk.serial = usage.drive.serial || disk.serial
+      disk.driveId = usage.drive.driveId ?? ''
       disk.smart = usage.drive.smart
       disk.smartReason = usage.drive.smartReason
       disk.heard = true
@@ -534,7 +535,8 @@ export class Topology {
     disk.healthy = isHealthy(disk, node)
     disk.weight = this.#weight(disk)
     disk.takesMoves = this.roomForMoves(disk) > 0
-    const { number, weight, filesystem } = disk
+    // Partitions of one drive fail together, as the directories of one filesystem do.
+    const [number, weight, filesystem] = [disk.number, disk.weight, disk.driveId || disk.filesystem]
     this.placement.set({ disk: number, weight, filesystem, isLeaving: isLeaving(disk, node), ...locationOfNode(node) })
     const takesMore = (before === 0 && disk.weight > 0) || (disk.takesMoves && !tookMoves)
     if (takesMore || disk.healthy !== wasHealthy) this.#events.diskQualityChanged(wasHealthy && !disk.healthy)

@@ -48,6 +48,8 @@ export interface DiskView {
   liveBytes: number
   /** Id of its filesystem; empty when it is not known. */
   filesystem: string
+  /** Opaque id of its drives. Empty if it is not known. */
+  driveId: string
   /** Reported in this term. Until then `chunks` is unknown, and `usedBytes` dates from the node's start. */
   heard: boolean
   /** The reported reason for the disk's state. */
@@ -131,6 +133,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     chunks: 0,
     liveBytes: 0,
     filesystem: '',
+    driveId: '',
     heard: false,
     reason: '',
     restartRepairs: false,

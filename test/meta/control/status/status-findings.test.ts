@@ -78,6 +78,21 @@ describe('controllers: findings of the status', () => {
     for (const disks of place(4)) expect(disks).to.have.length(4)
   })
 
+  it('counts partitions of one drive as one disk, and keeps copies on different drives', async () => {
+    await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
+    await world.settle()
+    expect((await world.control.status()).tolerance?.data?.disks).to.equal(2)
+    const sharers = [world.node(1), world.node(2)]
+    for (const [at, node] of sharers.entries()) Object.assign(node, { filesystem: `part${at}`, driveId: 'one' })
+    await world.advance(1000)
+    const { notices, nodes, tolerance } = await world.control.status()
+    expect(notices.map(({ code }) => code)).to.include('DRIVE_SHARED').and.not.include('FILESYSTEM_SHARED')
+    expect(tolerance?.data?.disks).to.equal(1)
+    expect(nodes.map(({ disks }) => disks?.[0]?.sharedWith)).to.deep.equal([0, 0, 0, 0])
+    for (const { disks } of world.control.place({ chunks: 100, copies: 3 }).placements ?? [])
+      expect(sharers.filter(({ disk }) => disks?.includes(disk)).length).to.be.below(2)
+  })
+
   it('says why a replica count above the number of nodes is not met', async () => {
     const lease = await world.lease()
     await world.chunk(lease, 0, 4, [1, 2])

@@ -231,6 +231,7 @@ export class OpenVolume implements Volume {
         signal,
       )
     }
+    if (!isTrim) while (this.#maintenance.writes.isScattered) await withSignal(this.#maintenance.writes.shed(), signal)
     // The rest of the buffer may belong to a volume that cannot store, so this one makes its own room.
     if (buffer.users.size > 1 && !buffer.hasRoom(memoryBytes, isTrim)) this.#maintenance.writes.spillFrozen()
     while (!buffer.hasRoom(memoryBytes, isTrim)) await buffer.waitForRoom(memoryBytes, isTrim, signal)

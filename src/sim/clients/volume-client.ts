@@ -28,6 +28,7 @@ export function drawTuning(random: Seeded): VolumeTuning {
     regionBytes: random.pick([16, 64, 256]) * KiB,
     spillBytes: random.pick([2, 8, 32]) * KiB,
     memoryBytes: random.pick([64, 512]) * KiB,
+    dirtyRegions: 4096,
     indexCacheBytes: random.pick([1, 1024]) * KiB,
     logBytes: random.pick([16, 256]) * KiB,
     logRecords: random.pick([3, 12, 50]),

@@ -10,6 +10,22 @@ const isLayer = (key: string): boolean => /\/data\/\d/.test(key)
 const isRecord = (key: string): boolean => key.includes('/data/log/')
 
 describe('a flush of a volume', () => {
+  it('leaves few regions to store after scattered writes', () =>
+    simulate(async (rig) => {
+      const [regions, dirtyRegions] = [64, 8]
+      const { volumes } = rig.client({ dirtyRegions, memoryBytes: 1e6, logBytes: 1e6 })
+      await volumes.create('v', { size: regions * regionBytes })
+      const volume = await volumes.open('v')
+      const layers = (): number => [...rig.store.objects.keys()].filter(isLayer).length
+      for (let region = 0; region < regions; region++) {
+        await volume.write(region * regionBytes, filled(10, region + 1))
+        expect(region - layers()).to.be.at.most(dirtyRegions)
+      }
+      await volume.flush()
+      const stored = await rig.stored()
+      for (let region = 0; region < regions; region++) expect(stored[region * regionBytes]).to.equal(region + 1)
+    }))
+
   it('covers every earlier write, at whichever commit the client crashes (volume rule 1)', async () => {
     const lengths = [100, 2000, 4096, 100, 100, 3000, 100, 4096]
     for (let crashAt = 1, isComplete = false; !isComplete; crashAt++) {

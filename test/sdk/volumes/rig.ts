@@ -14,6 +14,7 @@ export const tiny: VolumeTuning = {
   regionBytes: 4096,
   spillBytes: 4096,
   memoryBytes: 16_384,
+  dirtyRegions: 4096,
   indexCacheBytes: 64 * 1024,
   dataCacheBytes: 8192,
   sumCacheBytes: 8192,

@@ -9,6 +9,8 @@ export interface VolumeTuning {
   readonly spillBytes: number
   /** The memory tables of all volumes of a client. */
   readonly memoryBytes: number
+  /** The regions of one volume that have a memory table. A flush or a close may have to store a layer for each. */
+  readonly dirtyRegions: number
   /** The layer indexes of all volumes of a client. */
   readonly indexCacheBytes: number
   /** The cached blocks and the read-ahead of all volumes of a client. */
@@ -32,6 +34,7 @@ export const defaultTuning: VolumeTuning = {
   regionBytes: 1024 * MiB,
   spillBytes: 32 * MiB,
   memoryBytes: 192 * MiB,
+  dirtyRegions: 4096,
   indexCacheBytes: 128 * MiB,
   dataCacheBytes: 32 * MiB,
   sumCacheBytes: 64 * MiB,

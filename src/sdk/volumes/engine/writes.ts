@@ -33,6 +33,8 @@ import type { BufferUser } from './write-buffer.ts'
 const shareMax = 13 / 16
 /** A table exceeds the size of a layer by at most this factor. */
 const tableShareMax = 17 / 16
+/** The part of the allowed regions that stays in memory when there are too many. The others share their commits. */
+const keptShare = 3 / 4
 
 function* objectBytes(layout: Layout, extents: readonly TableExtent[], sum: Sum): Generator<Uint8Array> {
   const index = new IndexEncoder(layout, sum)
@@ -62,6 +64,13 @@ export class Writes implements BufferUser {
   readonly #drains = new Coalescer(() =>
     settleAll([...this.#state.buffered].map((region) => this.#spillFrozen(region))),
   )
+  readonly #sheds = new Coalescer(() => {
+    const { buffered, env } = this.#state
+    const bytesOf = ({ active }: Region): number => active?.memoryBytes ?? env.tuning.memoryBytes
+    const count = buffered.size - Math.floor(keptShare * env.tuning.dirtyRegions)
+    const fullest = this.isScattered ? [...buffered].sort((a, b) => bytesOf(b) - bytesOf(a)).slice(0, count) : []
+    return settleAll(fullest.map((region) => this.spill(region)))
+  })
 
   /** `onCommit` is called after each log record, and with the region after each spill. */
   constructor(state: VolumeState, fence: Fence, merges: Merges, onCommit: (spilled?: Region) => void) {
@@ -87,6 +96,16 @@ export class Writes implements BufferUser {
   get isBehind(): boolean {
     const { memoryBytes, space, env } = this.#state
     return space.isTight && !env.shortage.isStuck && memoryBytes > 2 * env.tuning.spillBytes
+  }
+
+  /** True if too many regions have a memory table. Writers then wait for `shed`. */
+  get isScattered(): boolean {
+    return this.#state.buffered.size > this.#state.env.tuning.dirtyRegions
+  }
+
+  /** Spills the fullest regions, and those whose spill has begun. Concurrent callers share the work. */
+  shed(): Promise<void> {
+    return this.#sheds.run()
   }
 
   /** Stores its frozen tables. Concurrent callers share the work. */

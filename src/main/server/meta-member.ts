@@ -93,6 +93,11 @@ export class MetaMember extends Member {
     this.#node = node
   }
 
+  get process(): 'none' | 'running' | 'ended' {
+    if (this.#node.id === undefined) return 'none'
+    return this.#node.hasEnded ? 'ended' : 'running'
+  }
+
   /** Starts the only member of a new or restored cluster. It is not restarted before `follow` was called. */
   startFirst(id: string, name: string): Child {
     return this.#node.start(id, () => this.assignment, name)

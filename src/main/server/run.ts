@@ -26,6 +26,7 @@ import { becomeOwner } from '../process/owner.ts'
 import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
 import type { RunNodes } from './archive-restore/command.ts'
+import { keepBallast, makeRoomToStart } from './checks/ballast.ts'
 import { isRootInUnit } from './checks/directories.ts'
 import { lockDirectory } from './checks/directory-lock.ts'
 import { chooseSocketDirectory } from './checks/socket-directory.ts'
@@ -86,6 +87,7 @@ async function serve(
   const isSetup = switchOf(start.values, 'systemd')
   const onReady: MachineStart['onReady'] = (cluster, replicas) =>
     start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile, counts, isSetup }))
+  const stopBallast = context.hasServices ? keepBallast(context.env, dir, () => context.member.process) : undefined
   try {
     const machine = composeMachine({
       ...context,
@@ -106,6 +108,8 @@ async function serve(
     if (code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })
     if (details.reason === 'key-revoked') await state.update({ refusal: 'revoked' })
     throw error
+  } finally {
+    stopBallast?.()
   }
 }
 
@@ -186,6 +190,7 @@ async function run(start: Start): Promise<void> {
     becomeOwner(`${dir}/server.json`)
   }
   await lockDirectory(dir)
+  await makeRoomToStart(dir)
   chooseSocketDirectory(dir)
   const alerter = alerterOf(start)
   // The members must hear of a planned stop while they still run.

@@ -17,7 +17,7 @@ import type { ServerSettings } from '../settings.ts'
 import { type Owner, runProgram, serviceUserName } from './system.ts'
 
 /** A name that is missing here only makes the operator run chown. */
-const dataNames = /^(server\.json|cluster\.json|meta|security|logs|join-token|ca-bundle|restore|release)(\.|$)/
+const dataNames = /^(server\.json|cluster\.json|meta|security|logs|join-token|ca-bundle|restore|release|ballast)(\.|$)/
 const diskNames =
   /^(extent-\d+|identity|index(-\w+)?|mark-[ab]|probe|ballast|spare-inodes|meta-backups|archive-scratch|security-required|server\.json)(\.|$)/
 

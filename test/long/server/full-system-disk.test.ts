@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { type SmallFilesystem, smallFilesystem } from '../../support/disk/damage.ts'
 import { until } from '../../support/processes.ts'
-import { requires } from '../../support/requirements.ts'
+import { requires } from '../../support/requires.ts'
 import { TestMachine, testMachines } from '../../support/server/machines.ts'
 
 const MiB = 1024 * 1024

@@ -317,6 +317,7 @@ export const metaCalls = {
     v1.CheckEndpointReply,
   ),
   setEndpoint: other('SetEndpoint', 'once', 'holdfast:ManageAccess', v1.EndpointSetting, v1.Empty),
+  installCertificate: other('InstallCertificate', 'leader', 'holdfast:ManageAccess', v1.InstallCertificateRequest, v1.InstallCertificateReply),
   putAlertTarget: other('PutAlertTarget', 'once', 'holdfast:ManageJobs', v1.AlertTargetRequest, v1.Empty),
   removeAlertTarget: other('RemoveAlertTarget', 'once', 'holdfast:ManageJobs', v1.NameRequest, v1.Empty),
   listAlerts: other('ListAlerts', 'leader', 'holdfast:Monitor', v1.ListAlertsRequest, v1.ListAlertsReply),

@@ -1,5 +1,5 @@
 /**
- * `holdfast cert install | uninstall`. They call no node, so an ACME client can renew while the server is down.
+ * `holdfast cert install | uninstall`. Without --all they call no node, so an ACME client can renew while the server is down.
  *
  * Invariant: only a complete, matching and current pair replaces the installed one, and in one step.
  */
@@ -8,14 +8,14 @@ import { existsSync, lstatSync, statSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { dirname, join } from 'node:path'
-import type { Surroundings } from '../../cli/context.ts'
-import { showName } from '../../cli/format.ts'
+import { runWithStore, type Surroundings } from '../../cli/context.ts'
+import { plural, showName } from '../../cli/format.ts'
 import type { Environment } from '../../config/environment.ts'
 import { changeNames } from '../../drivers/fs/files.ts'
 import { formatTime, hostsOf, validityOf, validityProblem } from '../../drivers/tls/identity.ts'
 import { parseCertificates, parsePrivateKey, type Pem, pemBytesMax, readPem, refused } from '../../drivers/tls/pem.ts'
 import { checkPair, hasName, readBundle } from '../../drivers/tls/web-certificate.ts'
-import { StoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { findMachineServer } from '../discovery/machine-server.ts'
 import { clusterDirDefault } from '../local/cluster-file.ts'
@@ -26,6 +26,14 @@ import { writeFile } from './directory.ts'
 export interface InstallFlags {
   readonly dir?: string
   readonly json?: boolean
+  readonly all?: boolean
+}
+
+interface Bundle {
+  /** The chain and the key. */
+  readonly text: string
+  readonly names: readonly string[]
+  readonly notAfterMs: number
 }
 
 /** A CA whose clock is a little ahead must not fail the hook, which runs only once for each renewal. */
@@ -97,19 +105,8 @@ async function readSources(
   return [chain, second === undefined ? chain : await read('private key', second)]
 }
 
-export async function runInstall(
-  files: readonly string[],
-  flags: InstallFlags,
-  surroundings: Surroundings,
-): Promise<void> {
-  const dir = serverDirectory(flags, surroundings.environment ?? process.env)
-  const { options } = (await openSavedState(dir)).current
-  if (options['tls-cert'] !== undefined)
-    throw new StoreError(
-      'CONDITION_FAILED',
-      'this server has --tls-cert: replace those files, or repeat its --init or --join command without that option',
-    )
-  const [chain, key] = await readSources(files, surroundings)
+/** Throws USAGE unless the pair is complete, matching and current. */
+function bundleOf(chain: Pem, key: Pem): Bundle {
   const { leaf } = checkPair(chain, key)
   const { notBeforeMs, notAfterMs } = validityOf(leaf)
   const problem = validityProblem({ notBeforeMs: notBeforeMs - skewMs, notAfterMs }, Date.now())
@@ -117,12 +114,60 @@ export async function runInstall(
   if (!['rsa', 'ec'].includes(leaf.publicKey.asymmetricKeyType ?? '')) throw refused(chain, 'needs an RSA or ECDSA key')
   const names = hostsOf(leaf).filter((host) => isIP(host) === 0)
   if (names.length === 0) throw refused(chain, 'has no DNS name: for an IP address, start the server with --tls-cert')
-  const file = securityFiles(dir).installedCertificate
   const text =
     parseCertificates(chain).join('') + parsePrivateKey(key).export({ type: 'pkcs8', format: 'pem' }).toString()
+  return { text, names, notAfterMs }
+}
+
+async function checkTakesInstalled(dir: string): Promise<void> {
+  if ((await openSavedState(dir)).current.options['tls-cert'] === undefined) return
+  throw new StoreError(
+    'CONDITION_FAILED',
+    'this server has --tls-cert: replace those files, or repeat its --init or --join command without that option',
+  )
+}
+
+async function installEverywhere(dir: string, bundle: Bundle, flags: InstallFlags, surroundings: Surroundings): Promise<void> {
+  const { text, names, notAfterMs } = bundle
+  await runWithStore(surroundings, { ...flags, dir }, async (run) => {
+    const { machines, failures } = await run.store.admin.endpoint.installCertificate(text, run.limits)
+    const file = securityFiles(dir).installedCertificate
+    const line = `installed the certificate for ${showName(names.join(', '))} on ${plural(machines.length, 'running server')}, valid until ${formatTime(notAfterMs)}`
+    run.result({ file, names, notAfterMs, machines, failures }, line)
+    if (failures.length === 0) return
+    throw new StoreError('UNAVAILABLE', `not installed everywhere: ${failures.join('; ')}: repeat the command later`, {
+      outcome: 'definite',
+    })
+  })
+}
+
+export async function runInstall(
+  files: readonly string[],
+  flags: InstallFlags,
+  surroundings: Surroundings,
+): Promise<void> {
+  const dir = serverDirectory(flags, surroundings.environment ?? process.env)
+  await checkTakesInstalled(dir)
+  const bundle = bundleOf(...(await readSources(files, surroundings)))
+  const { text, names, notAfterMs } = bundle
+  const file = securityFiles(dir).installedCertificate
+  // This machine gets it also while the cluster is down.
   await asOwnerOf(dir, () => writeFile(file, text, true))
+  if (flags.all === true) return installEverywhere(dir, bundle, flags, surroundings)
   const line = `installed the certificate for ${showName(names.join(', '))} as ${showName(file)}, valid until ${formatTime(notAfterMs)}; a running server uses it within seconds`
   surroundings.stdout.write(`${flags.json === true ? JSON.stringify({ file, names, notAfterMs }) : line}\n`)
+}
+
+/** The action of a server for `cert install --all`. Resolves to the reason of a refusal, or to an empty text. */
+export async function installSent(dir: string, text: string): Promise<string> {
+  try {
+    await checkTakesInstalled(dir)
+    const sent = { name: 'the certificate', text }
+    await writeFile(securityFiles(dir).installedCertificate, bundleOf(sent, sent).text, true)
+    return ''
+  } catch (error) {
+    return asStoreError(error, 'install the certificate').message
+  }
 }
 
 export async function runUninstall(

@@ -271,6 +271,7 @@ export const callRules: CallRules = {
   getEndpoint: byPermission,
   checkEndpoint: byPermission,
   setEndpoint: byPermission,
+  installCertificate: byPermission,
   getDefaults: byPermission,
   setDefaults: byPermission,
   ...usageRules,

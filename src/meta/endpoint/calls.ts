@@ -13,7 +13,7 @@ import { finish, proposeTo, requireLeader } from '../rpc/propose.ts'
 import { endpointStatus } from './status.ts'
 import { activeEndpoint } from './stored.ts'
 
-type EndpointCalls = Pick<MetaCalls, 'getEndpoint' | 'checkEndpoint' | 'setEndpoint'>
+type EndpointCalls = Pick<MetaCalls, 'getEndpoint' | 'checkEndpoint' | 'setEndpoint' | 'installCertificate'>
 
 /** A server that has just stopped does not count as down yet, and would use up the whole time of an action. */
 const pingMs = 8000
@@ -28,7 +28,7 @@ function requireServers(deps: HandlerDeps): string[] {
 }
 
 /** The output is undefined for a server that is down or silent, because that must not block a change. */
-function askServers<Action extends 'checkEndpoint' | 'awaitEndpoint'>(
+function askServers<Action extends 'checkEndpoint' | 'awaitEndpoint' | 'installCertificate'>(
   deps: HandlerDeps,
   action: Action,
   input: ActionInput<Action>,
@@ -77,6 +77,16 @@ export function createEndpointCalls(deps: HandlerDeps, barrier: (caller: Caller)
       requireServers(deps)
       await barrier(caller)
       return { warnings: await caller.wait(waits ? wait(deps, setting) : check(deps, setting, force)) }
+    },
+    installCertificate: async ({ bundle }, _ticket, caller) => {
+      requireServers(deps)
+      await barrier(caller)
+      const answers = await caller.wait(askServers(deps, 'installCertificate', { bundle }))
+      const silent = 'its server did not answer, or runs an older release'
+      return {
+        machines: answers.flatMap(([name, refusal]) => (refusal === '' ? name : [])),
+        failures: machineLines(answers, (refusal) => (refusal === '' ? [] : [refusal ?? silent])),
+      }
     },
     setEndpoint: async (request, ticket, caller) => {
       const setting = checkedSetting(request)

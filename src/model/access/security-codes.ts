@@ -69,7 +69,7 @@ export const securityCodes = {
     meaning:
       "Some servers have a certificate from `holdfast cert install`, and others have none. Those show the certificate of the cluster's CA, so clients may refuse them when the floating address moves. This code does not change the verdict.",
     check: 'The line names the machines. `holdfast tasks` shows whether their file is damaged.',
-    act: 'Set up the ACME client on each of them, or run `holdfast cert install CHAIN KEY` there.',
+    act: 'Set up the ACME client on each of them, or run `holdfast cert install --all CHAIN KEY` on one server.',
     verify: 'The code clears.',
     undo: 'Run `holdfast cert uninstall` on every machine.',
     page: 'acme.md',

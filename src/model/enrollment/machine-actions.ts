@@ -22,6 +22,8 @@ export interface MachineActions {
   }
   /** Waits some seconds. The output is true once the gateway and the console use the setting. */
   readonly awaitEndpoint: { readonly input: EndpointSetting; readonly output: boolean }
+  /** The input has the chain and the key. The output is the reason of a refusal, or empty. */
+  readonly installCertificate: { readonly input: { readonly bundle: string }; readonly output: string }
   readonly drillState: { readonly input: null; readonly output: MachineDrillState }
   /** The output is the time of the fault on the machine's clock. */
   readonly injectFault: {

@@ -100,6 +100,12 @@ export function createEndpointAdmin({ clock }: Env, meta: MetaCaller): EndpointA
         const warnings = [...checked.warnings, ...late, ...status.warnings, ...changeWarnings(before, setting, change)]
         return { ...status, warnings: [...new Set(warnings)] }
       }),
+    installCertificate: (bundle, options = {}) =>
+      within(clock, options, 'install the certificate', async (signal) => {
+        checkText(bundle, 'the certificate')
+        const { machines, failures } = await meta.call('installCertificate', { bundle }, { signal, attemptMs })
+        return { machines: [...machines], failures: [...failures] }
+      }),
     remove: (options = {}) =>
       within(clock, options, 'remove the address', async (signal) => {
         const { setting } = await get(signal)

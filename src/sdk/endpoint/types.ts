@@ -34,6 +34,11 @@ export interface EndpointAdmin {
    * and one has the address, or else with a warning.
    */
   set(change: EndpointChange, options?: SetEndpointOptions): Promise<EndpointStatus>
+  /**
+   * Makes every running server serve S3 and the console with a certificate of another CA. `bundle` is the PEM text of the
+   * chain and the key. `failures` says why a server lacks it. The call can be repeated.
+   */
+  installCertificate(bundle: string, options?: CallLimits): Promise<{ machines: string[]; failures: string[] }>
   /** Resolves to the setting that was removed. */
   remove(options?: CallLimits): Promise<EndpointSetting>
 }

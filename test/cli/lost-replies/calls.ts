@@ -93,6 +93,7 @@ const backgroundCalls: Partial<Record<SessionCall, string>> = {
 /** These need the supervisor of a machine. test/long/lost-replies/server.test.ts must lose a reply of each. */
 export const serverCalls: readonly string[] = [
   'setEndpoint',
+  'installCertificate',
   'putAlertTarget',
   'removeAlertTarget',
   'testAlert',

@@ -3,9 +3,10 @@
  * their changes is lost (docs/RULES.md, rule 14). The tests run in order.
  */
 
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { changingCalls, serverCalls } from '../../cli/lost-replies/calls.ts'
+import { testAuthority } from '../../support/certificates.ts'
 import { firstReplies } from '../../support/clients/lost-replies.ts'
 import { runHoldfast } from '../../support/command-line.ts'
 import { untilDisks } from '../../support/server/disks.ts'
@@ -52,6 +53,14 @@ describe('long: commands on servers whose replies are lost', () => {
     expect(await change('address set --name s3.example')).to.include('https://s3.example:')
     await machine('a').untilHealthy(3)
     expect(await change('address rm')).to.include('--name s3.example')
+  })
+
+  it('install one certificate on all machines', async () => {
+    const { cert, key } = await (await testAuthority()).issue('gateway', 'web', { hosts: ['s3.example'] })
+    writeFileSync(machine.path('bundle'), cert + key)
+    expect(await change(`cert install --all ${machine.path('bundle')}`)).to.include('on 3 running servers')
+    for (const name of ['a', 'b', 'c'])
+      expect(readFileSync(`${machine(name).dir}/security/installed-certificate`, 'utf8')).to.include(cert.trim())
   })
 
   it('run one drill', async () => {

@@ -239,6 +239,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/GetEndpoint': [[monitors, {}]],
   'Meta/CheckEndpoint': [[admins, {}]],
   'Meta/SetEndpoint': [[admins, {}]],
+  'Meta/InstallCertificate': [[admins, {}]],
   'Meta/PutAlertTarget': [[admins, {}]],
   'Meta/RemoveAlertTarget': [[admins, {}]],
   'Meta/ListAlerts': [

@@ -34,6 +34,8 @@ export class MachineEndpoint {
   readonly actions: ActionHandlers = {
     checkEndpoint: (input) => this.#check(input),
     awaitEndpoint: (setting) => this.#await(setting),
+    installCertificate: async ({ bundle }) =>
+      (await import('../../certs/install.ts')).installSent(this.#layout.settings.dir, bundle),
   }
   readonly #layout: Layout
   readonly #assignment: () => Assignment

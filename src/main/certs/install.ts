@@ -18,7 +18,7 @@ import { checkPair, hasName, readBundle } from '../../drivers/tls/web-certificat
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { findMachineServer } from '../discovery/machine-server.ts'
-import { clusterDirDefault } from '../local/cluster-file.ts'
+import { clusterDirDefault, readClusterFile } from '../local/cluster-file.ts'
 import { securityFiles } from '../local/security-files.ts'
 import { openSavedState } from '../server/state-files.ts'
 import { writeFile } from './directory.ts'
@@ -129,7 +129,10 @@ async function checkTakesInstalled(dir: string): Promise<void> {
 
 async function installEverywhere(dir: string, bundle: Bundle, flags: InstallFlags, surroundings: Surroundings): Promise<void> {
   const { text, names, notAfterMs } = bundle
-  await runWithStore(surroundings, { ...flags, dir }, async (run) => {
+  // HOLDFAST_META may name another cluster, which must not get the key.
+  const meta = readClusterFile(dir)?.meta.map(({ address }) => address) ?? []
+  if (meta.length === 0) throw new StoreError('UNAVAILABLE', 'this server has not run yet: start it, and repeat the command')
+  await runWithStore(surroundings, { ...flags, dir, meta: meta.join(',') }, async (run) => {
     const { machines, failures } = await run.store.admin.endpoint.installCertificate(text, run.limits)
     const file = securityFiles(dir).installedCertificate
     const line = `installed the certificate for ${showName(names.join(', '))} on ${plural(machines.length, 'running server')}, valid until ${formatTime(notAfterMs)}`

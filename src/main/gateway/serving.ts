@@ -20,6 +20,7 @@ import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import type { ProcessName } from '../../model/tasks/tasks.ts'
 import type { LogFields } from '../../ports/log.ts'
+import type { Sample } from '../../ports/metrics.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
@@ -68,6 +69,14 @@ export type ServingOverrides = Partial<
 function processOf(settings: ServingSettings, port: number, { worker }: LogFields): ProcessName {
   const { id, machine } = identityOf(settings, port)
   return { kind: 'gateway', id: worker === undefined ? id : `${id}/${worker}`, machine: machine?.name ?? '' }
+}
+
+function gauges(connections: number, inFlight: number, isReady: boolean): Sample[] {
+  return [
+    { name: 'holdfast_s3_connections', value: connections },
+    { name: 'holdfast_s3_inflight_requests', value: inFlight },
+    { name: 'holdfast_s3_ready', value: Number(isReady) },
+  ]
 }
 
 async function listen(
@@ -153,11 +162,7 @@ async function listen(
     const service = { ...env, store, access, records, limits, ready, silenceMs: overrides.silenceMs }
     objects = await listenObjects(settings.grpcListen, certificate, service)
   }
-  env.metrics.onScrape(() => [
-    { name: 'holdfast_s3_connections', value: server.connections() },
-    { name: 'holdfast_s3_inflight_requests', value: s3.inFlight + records.inFlight },
-    { name: 'holdfast_s3_ready', value: Number(notReady() === undefined) },
-  ])
+  env.metrics.onScrape(() => gauges(server.connections(), s3.inFlight + records.inFlight, notReady() === undefined))
   const retire = (): void => {
     watch.stop().catch(() => undefined)
     server.endKeepAlive()

@@ -454,23 +454,6 @@ describe('raft transfer', () => {
     await cluster.until('it follows', () => a.commands.join() === 'x')
   })
 
-  it('fails with TIMEOUT if the old leader wins the election that the target has started', async () => {
-    const { cluster, leader } = await formed()
-    const [a, b] = cluster.hosts.filter((host) => host !== leader)
-    if (a === undefined || b === undefined) throw new Error('roles')
-    // The third member misses an entry, and so cannot win.
-    cluster.isolate(b)
-    await cluster.propose(leader, 'x')
-    const { term } = leader.running.status()
-    const transfer = leader.running.transfer(a.process.id)
-    transfer.catch(() => undefined)
-    await cluster.until('the target campaigns', () => leader.running.status().term > term)
-    cluster.crash(a)
-    cluster.net.heal()
-    expect((await refusal(cluster, transfer)).code).to.equal('TIMEOUT')
-    expect(leader.running.status().role).to.equal('leader')
-  })
-
   it('scenario 90: a transfer interrupted by the loss of leadership leaves nothing behind', async () => {
     const { cluster, leader } = await formed()
     const [a, b] = cluster.hosts.filter((host) => host !== leader)

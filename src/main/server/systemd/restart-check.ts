@@ -17,7 +17,11 @@ export async function checkRunningServer(dir: string): Promise<string | undefine
       dir,
       meta.map(({ address }) => address),
     )
-    return await checkRestart(store.admin.machines, machine).finally(() => store.close())
+    try {
+      return await checkRestart(store.admin.machines, machine)
+    } finally {
+      await store.close()
+    }
   } catch (error) {
     if (!isStoreError(error) || error.code === 'CONDITION_FAILED') throw error
     return uncheckedRestart(machine, error.message)

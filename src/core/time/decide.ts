@@ -71,7 +71,9 @@ export function decide(times: Times, readings: readonly Reading[], differedMs: n
 /** True if only the length of an outage is unconfirmed, so that a time service may confirm it. */
 export function awaitsTimeService({ nowMs, confirmedMs, isDisputed }: Times, readings: readonly Reading[]): boolean {
   const gapMs = nowMs - confirmedMs
-  return !isDisputed && gapMs > skewMaxMs && gapMs <= outageMaxMs && readings.every(({ timeMs }) => agrees(timeMs, nowMs))
+  return (
+    !isDisputed && gapMs > skewMaxMs && gapMs <= outageMaxMs && readings.every(({ timeMs }) => agrees(timeMs, nowMs))
+  )
 }
 
 /** The earliest time that may be the true one: a clock that is behind counts unless a majority outvotes it. */

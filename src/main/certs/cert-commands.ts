@@ -53,7 +53,13 @@ function addInstallCommands(cert: Command, surroundings: Surroundings): void {
       'serve S3 and the console of this machine with a certificate of another CA, without a restart; the files hold the chain and the key, "-" is stdin, and a deploy hook of certbot needs none',
     )
     .option('--all', 'also install it on every other running server; exits with 5 if one lacks it')
-    .addHelpText('after', examples('holdfast cert install fullchain.pem privkey.pem', 'holdfast cert install --all fullchain.pem privkey.pem'))
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast cert install fullchain.pem privkey.pem',
+        'holdfast cert install --all fullchain.pem privkey.pem',
+      ),
+    )
     .action(async (files: string[], flags: InstallFlags) =>
       (await import('./install.ts')).runInstall(files, flags, surroundings),
     )

@@ -127,11 +127,17 @@ async function checkTakesInstalled(dir: string): Promise<void> {
   )
 }
 
-async function installEverywhere(dir: string, bundle: Bundle, flags: InstallFlags, surroundings: Surroundings): Promise<void> {
+async function installEverywhere(
+  dir: string,
+  bundle: Bundle,
+  flags: InstallFlags,
+  surroundings: Surroundings,
+): Promise<void> {
   const { text, names, notAfterMs } = bundle
   // HOLDFAST_META may name another cluster, which must not get the key.
   const meta = readClusterFile(dir)?.meta.map(({ address }) => address) ?? []
-  if (meta.length === 0) throw new StoreError('UNAVAILABLE', 'this server has not run yet: start it, and repeat the command')
+  if (meta.length === 0)
+    throw new StoreError('UNAVAILABLE', 'this server has not run yet: start it, and repeat the command')
   await runWithStore(surroundings, { ...flags, dir, meta: meta.join(',') }, async (run) => {
     const { machines, failures } = await run.store.admin.endpoint.installCertificate(text, run.limits)
     const file = securityFiles(dir).installedCertificate

@@ -89,7 +89,11 @@ export class TermTime {
       this.#differsSinceMs = differs ? (this.#differsSinceMs ?? atMs) : undefined
       const differedMs = atMs - (this.#differsSinceMs ?? atMs)
       // Without a replicated hold, following an unconfirmed jump would end locks.
-      const next = decide(times, readings, this.#version < timeVersion ? Math.min(differedMs, behindAfterMs) : differedMs)
+      const next = decide(
+        times,
+        readings,
+        this.#version < timeVersion ? Math.min(differedMs, behindAfterMs) : differedMs,
+      )
       const isConfirmed = awaitsTimeService(next, readings) && this.#timeServiceShows(next.nowMs, atMs)
       return isConfirmed ? { ...next, confirmedMs: next.nowMs } : next
     })

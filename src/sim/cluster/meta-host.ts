@@ -81,7 +81,12 @@ export class MetaHost implements Victim {
     const { host } = this
     host.alive = true
     const env = this.#context.env(host, () => this.device.faulted || this.#damaged || this.removed)
-    const node = createMetaNode({ ...env, synchronizedMs: this.synchronizedMs }, this.stores(env.entropy), this.#config, this.#limits)
+    const node = createMetaNode(
+      { ...env, synchronizedMs: this.synchronizedMs },
+      this.stores(env.entropy),
+      this.#config,
+      this.#limits,
+    )
     this.node = node
     this.#fresh = true
     this.#installed = false

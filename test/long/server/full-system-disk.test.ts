@@ -12,8 +12,7 @@ const MiB = 1024 * 1024
 const tried = await smallFilesystem(1)
 await tried?.remove()
 
-requires({ 'permission to mount': tried !== undefined }).describe('a server with a full system disk', function () {
-  this.timeout(300_000)
+requires({ 'permission to mount': tried !== undefined }).describe('a server with a full system disk', () => {
   const machine = testMachines()
   let system: SmallFilesystem
   let one: TestMachine
@@ -27,13 +26,18 @@ requires({ 'permission to mount': tried !== undefined }).describe('a server with
     await system.remove()
   })
 
-  it('serves reads and deletes, also after a restart, and takes puts when there is space again', async () => {
+  it('serves reads and deletes, also after a restart, and takes puts when there is space again', async function () {
+    this.timeout(300_000)
     const filler = join(system.directory, 'filler')
     const fill = (): void => {
       expect(() => writeFileSync(filler, Buffer.alloc(384 * MiB), { flag: 'a' })).to.throw('ENOSPC')
     }
     const untilStatus = (method: string, key: string, status: number, body?: string): Promise<boolean> =>
-      until(`${method} ${key} gives ${status}`, async () => (await one.s3(method, `/photos/${key}`, body)).status === status, 90_000)
+      until(
+        `${method} ${key} gives ${status}`,
+        async () => (await one.s3(method, `/photos/${key}`, body)).status === status,
+        90_000,
+      )
     const ballastBytes = (): number | undefined => statSync(join(one.dir, 'ballast'), { throwIfNoEntry: false })?.size
     await one.start(['--init', '--disk', machine.path('disk')], { HOLDFAST_BUCKETS: 'photos' })
     for (const key of ['a', 'b', 'c']) await untilStatus('PUT', key, 200, key)

@@ -10,7 +10,9 @@ describe('the ballast of the data directory', () => {
     ballastBytes({ heldBytes: held * MiB, freeBytes: free * MiB, logBytes: log * MiB, isMetaRunning }) / MiB
 
   it('follows the log of the state, and never takes the reserve', () => {
-    expect([sizeFor(0, 1000), sizeFor(32, 1000, 20), sizeFor(32, 1000, 500), sizeFor(128, 1000)]).to.eql([32, 128, 256, 128])
+    expect([sizeFor(0, 1000), sizeFor(32, 1000, 20), sizeFor(32, 1000, 500), sizeFor(128, 1000)]).to.eql([
+      32, 128, 256, 128,
+    ])
     expect(sizeFor(0, 300)).to.equal(0)
   })
 

@@ -5,8 +5,7 @@ import { expect } from 'chai'
 import { testAuthority } from '../../support/certificates.ts'
 import { testMachines } from '../../support/server/machines.ts'
 
-describe('a certificate for all servers', function () {
-  this.timeout(300_000)
+describe('a certificate for all servers', () => {
   const machine = testMachines()
   const installedOn = (name: string): string =>
     readFileSync(`${machine(name).dir}/security/installed-certificate`, 'utf8')

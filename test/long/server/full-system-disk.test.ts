@@ -26,8 +26,7 @@ requires({ 'permission to mount': tried !== undefined }).describe('a server with
     await system.remove()
   })
 
-  it('serves reads and deletes, also after a restart, and takes puts when there is space again', async function () {
-    this.timeout(300_000)
+  it('serves reads and deletes, also after a restart, and takes puts when there is space again', async () => {
     const filler = join(system.directory, 'filler')
     const fill = (): void => {
       expect(() => writeFileSync(filler, Buffer.alloc(384 * MiB), { flag: 'a' })).to.throw('ENOSPC')

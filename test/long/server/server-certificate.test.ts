@@ -6,8 +6,7 @@ import { expired, testAuthority } from '../../support/certificates.ts'
 import { until } from '../../support/processes.ts'
 import { testMachines } from '../../support/server/machines.ts'
 
-describe('a server with --tls-cert', function () {
-  this.timeout(300_000)
+describe('a server with --tls-cert', () => {
   const machine = testMachines()
   const statusHas = (pattern: RegExp): Promise<boolean> =>
     until(`the status has ${pattern}`, async () => pattern.test((await machine('one').cli('status')).stdout), 90_000)

@@ -18,8 +18,8 @@ describe('a certificate for all servers', () => {
   }
 
   before(async () => {
-    await machine('a').start(['--init', '--single'])
-    await machine('b').start([...machine('a').joinFlags(), '--single'])
+    await machine('a').start(['--init'])
+    await machine('b').start(machine('a').joinFlags())
   })
 
   it('reaches the other server, which checks it again', async () => {

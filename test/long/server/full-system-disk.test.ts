@@ -13,17 +13,19 @@ const tried = await smallFilesystem(1)
 await tried?.remove()
 
 requires({ 'permission to mount': tried !== undefined }).describe('a server with a full system disk', () => {
-  const machine = testMachines()
   let system: SmallFilesystem
   let one: TestMachine
+
+  // This comes first, because the hook of `testMachines` removes the disk.
+  after(async () => {
+    await one.stop()
+    await system.remove()
+  })
+  const machine = testMachines()
 
   before(async () => {
     system = (await smallFilesystem(384))!
     one = new TestMachine(system.directory, 'one', machine('one').host, machine('one').port)
-  })
-  after(async () => {
-    await one.stop()
-    await system.remove()
   })
 
   it('serves reads and deletes, also after a restart, and takes puts when there is space again', async () => {

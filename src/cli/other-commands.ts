@@ -26,6 +26,7 @@ import { addDiskCommands } from './disks/commands.ts'
 import { addMachineCommands } from './admin/machines.ts'
 import { addMetaCommands } from './admin/meta.ts'
 import { addArchiveCommands } from './archive/archive-commands.ts'
+import { addTakeoverCommand } from './archive/takeover-command.ts'
 import { addMigrateCommands } from './migrate/migrate-commands.ts'
 import { addNodeCommands } from './admin/nodes.ts'
 import { addClusterCommands } from './settings/cluster.ts'
@@ -76,6 +77,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addUsageCommands(program, surroundings)
   addReplicationCommands(program, surroundings)
   addArchiveCommands(program, surroundings)
+  addTakeoverCommand(program, surroundings)
   addMigrateCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addAddressCommands(program, surroundings)

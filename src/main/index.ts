@@ -9,6 +9,7 @@
 
 import { createArchives } from '../replication/archive/admin/archives.ts'
 import type { Archives } from '../replication/archive/admin/types.ts'
+import type { TakeoverOptions, TakeoverReport } from '../replication/takeover/types.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { type ClusterChoice, findCluster, findConnection } from './find-cluster.ts'
 import { openStore, type StoreOptions } from './open-store.ts'
@@ -19,6 +20,7 @@ export { parseMinioArchive, readMinioArchive } from '../config/minio/archive.ts'
 export type { WebIdentitySettings } from '../config/credentials/web-identity.ts'
 export { type ErrorCode, type ErrorDetails, isStoreError, type Outcome, StoreError } from '../model/errors.ts'
 export type * from '../replication/archive/admin/types.ts'
+export type * from '../replication/takeover/types.ts'
 export type * from '../sdk/api/access-types.ts'
 export type * from '../sdk/access/identity-types.ts'
 export type * from '../sdk/api/admin-types.ts'
@@ -69,6 +71,12 @@ export async function connect(options: ConnectOptions = {}): Promise<Store> {
   return openStore(findConnection(options, process.env), options)
 }
 export type { DomainCounts, FailureTolerance } from '../model/disks/tolerance.ts'
+
+/** Declares that this restored cluster replaces the original, and resumes what is suspended (docs/operating/takeover.md). */
+export async function takeOver(store: Store, options?: TakeoverOptions): Promise<TakeoverReport> {
+  const { takeOverWith } = await import('../replication/takeover/take-over.ts')
+  return takeOverWith(store, (await import('./replicator/s3-env.ts')).s3Env(), options)
+}
 
 /** Manages the archives of the store's cluster (docs/operating/archive.md). */
 export function archivesOf(store: Store): Archives {

@@ -14,6 +14,7 @@ import { drillCodes } from './drills/drill-codes.ts'
 import { releaseCodes } from './releases/release-codes.ts'
 import { taskCodes } from './tasks/task-codes.ts'
 import { endpointCodes } from './endpoint/codes.ts'
+import { restoreCodes } from './history/codes.ts'
 
 export interface HealthAdvice {
   readonly meaning: string
@@ -403,13 +404,14 @@ export const healthCodes = {
     meaning:
       'Every node supports a newer cluster version than the active one. New features stay disabled until you upgrade the cluster version.',
     check: '`holdfast upgrade` lists what each node supports and changes nothing.',
-    act: 'Run `holdfast upgrade --yes` once you are sure that you will not roll back to the older binary.',
+    act: 'Run `holdfast upgrade --yes` as soon as you have checked that the new release serves your clients. Below version 5, a reverted system disk can go unnoticed, and newer data is then deleted.',
     verify: 'The code clears.',
     undo: 'Not possible: older binaries no longer start after the upgrade.',
     page: 'upgrade.md#the-cluster-version',
   },
   ...securityCodes,
   ...endpointCodes,
+  ...restoreCodes,
   ...alertCodes,
   ...archiveCodes,
   CLOCK_UNCONFIRMED: {

@@ -18,7 +18,7 @@ const exempt: Readonly<Record<string, string>> = {
     sdk/wan/ sdk/write/ storage/combine/ storage/copy/ storage/engine/space/write-budget.ts
     storage/heartbeat/orders.ts storage/rpc/
     sdk/endpoint/ sdk/fsck/ sdk/rewind/ sdk/releases/ meta/control/disks/node-disks.ts meta/control/members/first-attach.ts
-    replication/archive/admin/ sdk/refill/ drivers/tls/dialer.ts drivers/in-process/`,
+    replication/archive/admin/ replication/takeover/ sdk/refill/ drivers/tls/dialer.ts drivers/in-process/`,
   'It is a step of a task that another file records.': `
     replication/flow/ replication/jobs/lease.ts replication/migration/ replication/offsite/ replication/s3/
     replication/webhook/ server/journal/writer.ts storage/engine/space/hole-puncher.ts

@@ -6,7 +6,8 @@ import { getDefaults } from '../../core/meta/defaults/read.ts'
 import { defaultsKey, defaultsRecord, limitedKey } from '../../core/meta/defaults/schema.ts'
 import { executeJobCommand } from '../../core/meta/jobs/execute.ts'
 import { readJobTable } from '../../core/meta/jobs/read.ts'
-import { jobKeys, jobLeaseRecord, jobSettingsRecord } from '../../core/meta/jobs/schema.ts'
+import { jobKeys, jobLeaseRecord, type JobSettings, jobSettingsRecord } from '../../core/meta/jobs/schema.ts'
+import { suspended } from '../../core/meta/jobs/suspension.ts'
 import { refillTotalsKey, refillTotalsRecord } from '../../core/meta/refill/schema.ts'
 import { targetOf } from '../../core/meta/replicas/chunks.ts'
 import { keyParts, keys } from '../../core/meta/schema/keys.ts'
@@ -48,13 +49,13 @@ interface LoadOptions {
 /** Jobs and their notes, the address, alert targets, and roles, whose issuers the leader asks for keys. */
 const reachesOutside = /^(J|z|1[els]|5[rt])/
 
-/** Durably fills the empty store `kv`. Every chunk awaits refill. The leader builds the summaries. */
+/** Durably fills the empty store `kv`. Every chunk awaits refill. The leader builds the summaries. Resolves to the removed archives. */
 export async function loadImage(
   kv: Pick<Kv, 'getSync' | 'batch' | 'flush'>,
   table: Table,
   head: ImageHead,
   options: LoadOptions,
-): Promise<{ readonly pausedJobs: readonly string[] }> {
+): Promise<JobSettings[]> {
   const replicaLimit = Math.min(options.replicas, copiesDefault)
   const found = { records: 0, chunks: 0, bytes: 0 }
   const volumes = await bucketIn(table, volumesBucket)
@@ -86,11 +87,11 @@ export async function loadImage(
   tx.put(defaultsKey, defaultsRecord, { ...getDefaults(tx), replicaLimit })
   holdExpiry(tx)
   for (const bucket of head.excluded) unpair(tx, bucket)
-  const pausedJobs = pauseJobs(tx, head.excluded)
+  const archives = pauseJobs(tx, head.excluded)
   tx.commit()
   await kv.flush()
   await kv.batch(view.finish(), { sync: true })
-  return { pausedJobs }
+  return archives
 }
 
 /** Returns the chunk's length. */
@@ -141,17 +142,18 @@ function unpair(tx: Transaction, name: string): void {
 }
 
 /** Removes the jobs of buckets that were left out, and those of archives, whose files belong to the original. */
-function pauseJobs(tx: Transaction, excluded: readonly string[]): string[] {
-  const paused: string[] = []
+function pauseJobs(tx: Transaction, excluded: readonly string[]): JobSettings[] {
+  const archives: JobSettings[] = []
   for (const { of, name, number } of readJobTable(tx).jobs) {
     const settings = tx.get(jobKeys.settings(number), jobSettingsRecord)
     if (settings === undefined || isArchiveKind(of) || excluded.includes(settings.bucket)) {
+      if (settings?.of === 'archive') archives.push(settings)
       executeJobCommand(tx, { kind: 'removeJob', nowMs: tx.nowMs, of, name })
       continue
     }
-    tx.put(jobKeys.settings(number), jobSettingsRecord, { ...settings, paused: true, revision: settings.revision + 1 })
-    tx.put(jobKeys.lease(number), jobLeaseRecord, { holder: '', generation: 0, incarnation: 0, renewedMs: tx.nowMs })
-    paused.push(name)
+    const job = suspended(settings, tx.nowMs)
+    tx.put(jobKeys.settings(number), jobSettingsRecord, job.settings)
+    tx.put(jobKeys.lease(number), jobLeaseRecord, job.lease)
   }
-  return paused
+  return archives
 }

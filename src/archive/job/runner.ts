@@ -3,6 +3,7 @@
 import { isPostdated } from '../../core/meta/time/hold.ts'
 import { damagedPointsOf } from '../../core/archive/damage.ts'
 import { folders, isDataFile } from '../../core/archive/names.ts'
+import { isDiscarding } from '../../core/archive/schedule.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import {
   type ArchiveAccess,
@@ -15,11 +16,12 @@ import { archiveNotes, type RehearsalReport } from '../../model/archive/state.ts
 import { rehearsalAllowance } from '../../model/archive/traffic.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { jobLimits } from '../../model/replication/jobs.ts'
-import { claimArchive } from '../../replication/archive/owner.ts'
+import { checkOwner, claimArchive } from '../../replication/archive/owner.ts'
 import type { JobRun, JobRunner } from '../../replication/jobs/types.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
 import { prune } from '../prune/prune.ts'
 import { refillLost, RefillMemory } from '../refill/refill.ts'
+import { keepingPoint, newestPointSafeMs } from '../restore/restore-notes.ts'
 import { makePoint } from '../run/make-point.ts'
 import { findDamage } from '../store/damaged-points.ts'
 import { wrongKey } from '../store/keys.ts'
@@ -62,8 +64,9 @@ class ArchiveTasks implements TaskBodies {
 
   point(context: TaskContext): Promise<void> {
     const run = this.#run
-    const { excluded, lockMs, rate } = this.#spec
-    return this.#using(context, 'write', async (archive) => {
+    const { excluded, lockMs, rate, basePoint } = this.#spec
+    return this.#using(context, 'write', async (archive, confirmOwner) => {
+      const clusterId = await this.#clusterId(context)
       const earlierScanMs = context.state().scanMs
       const damaged = await readNotes(run, archiveNotes.damagedFiles)
       const { sequence } = await makePoint(this.#ports.env, {
@@ -74,7 +77,8 @@ class ArchiveTasks implements TaskBodies {
         lockMs,
         rate,
         damaged: new Set(damaged.map(({ key }) => key)),
-        confirmLease: async () => void (await run.save({})),
+        isBase: ({ id, image }) => image.clusterId === clusterId || id === basePoint,
+        confirmLease: async () => void (await confirmOwner().then(() => run.save({}))),
         onProgress: ({ phase, doneBytes, totalBytes, scanMs }) => {
           if (scanMs > 0) context.update({ scanMs, earlierScanMs })
           context.onProgress({ subject: phase, unit: 'bytes', done: doneBytes, total: totalBytes || null })
@@ -93,19 +97,31 @@ class ArchiveTasks implements TaskBodies {
     const { admin } = this.#run.store
     const protectedIds = new Set<string>()
     // A rehearsal or an `archive get` can start while pruning runs.
-    const confirmLease = async (): Promise<void> => {
+    const confirmJob = async (): Promise<void> => {
       const gets = (await admin.jobs.list({ signal })).jobs.filter(({ kind }) => kind === 'archive-get')
       const read = gets.map(({ state }) => (parsedObject(state) as { point?: string } | undefined)?.point)
       for (const id of [...read, this.#rehearsing, context.state().proven?.point]) if (id) protectedIds.add(id)
       await this.#run.save({})
     }
-    return this.#using(context, 'write', async (archive) => {
+    return this.#using(context, 'write', async (archive, confirmOwner) => {
+      const confirmLease = (): Promise<void> => confirmOwner().then(confirmJob)
       await this.#list(archive, context)
+      if (await this.#needsBase(context)) protectedIds.add(this.#spec.basePoint ?? '')
+      const unfinished = context.state().firstPointMs === undefined ? 'first' : 'next'
+      const discards = isDiscarding(this.#spec, context.state()) ? unfinished : undefined
       context.update({ hasPruned: true })
       await this.#run.save({ state: JSON.stringify(context.state()) })
       await confirmLease()
       const { confirmedMs } = await admin.clockStatus({ signal })
-      const options = { archive, keep: this.#spec.keep, protectedIds, confirmedMs, confirmLease, signal }
+      const options = {
+        archive,
+        keep: this.#spec.keep,
+        protectedIds,
+        confirmedMs,
+        discards,
+        confirmLease,
+        signal,
+      } as const
       const { missingFiles, stopped } = await prune(this.#ports.env, { ...options, graceMs: this.#ports.pruneGraceMs })
       await this.#noteDamage(context, missingFiles)
       await this.#list(archive, context)
@@ -129,6 +145,7 @@ class ArchiveTasks implements TaskBodies {
     })
     onProgress({ subject: '', unit: 'bytes', done: 0, total: null })
     const report = await this.#using(context, 'read', async (archive) => {
+      await this.#checkOwner(archive, context)
       point = restorable(await archive.points()).at(-1)
       if (point === undefined) return without('failed', 'the store has no readable point: run "holdfast archive run"')
       this.#rehearsing = point.id
@@ -180,7 +197,7 @@ class ArchiveTasks implements TaskBodies {
 
   async refill(context: TaskContext): Promise<void> {
     const { restoredPoint } = this.#spec
-    await this.#using(context, 'read', (archive) =>
+    const refill = (archive: Archive): Promise<unknown> =>
       refillLost(this.#ports.env, {
         store: this.#run.store,
         archive,
@@ -192,27 +209,61 @@ class ArchiveTasks implements TaskBodies {
         memory: this.#refills,
         onProgress: context.onProgress,
         signal: context.signal,
-      }),
-    )
+      })
+    await this.#using(context, 'read', async (archive) => {
+      if (restoredPoint === undefined || !(await this.#awaitsRefill(context))) return refill(archive)
+      const { env } = this.#ports
+      const { timeMs } = await this.#run.store.admin.clockStatus({ signal: context.signal })
+      const note = {
+        files: archive.files,
+        pointId: restoredPoint,
+        holder: await this.#clusterId(context),
+        // The command that began the restore has kept the point so far.
+        afterMs: Math.min(newestPointSafeMs, this.#run.job.createdMs + newestPointSafeMs - timeMs),
+        onFailure: (reason: string) => env.log.info('the restore cannot keep its point from pruning', { reason }),
+      }
+      return keepingPoint(env, note, () => refill(archive))
+    })
+  }
+
+  async #clusterId({ signal }: TaskContext): Promise<string> {
+    return (await this.#run.store.admin.status({ signal })).clusterId
+  }
+
+  async #awaitsRefill({ signal }: TaskContext): Promise<boolean> {
+    return (await this.#run.store.chunks.refill.list({ from: 0, scans: false, signal })).awaitedBytes > 0
+  }
+
+  /** The restored point stays until the cluster has all its data, and a complete point of its own. */
+  async #needsBase(context: TaskContext): Promise<boolean> {
+    if (this.#spec.basePoint === undefined) return false
+    return context.state().newestComplete?.clusterId !== (await this.#clusterId(context)) || this.#awaitsRefill(context)
+  }
+
+  /** After a takeover, the points say nothing about this cluster, and the new owner's pruning would look like a loss. */
+  async #checkOwner({ files }: Archive, context: TaskContext): Promise<void> {
+    if (!this.#spec.readOnly) await checkOwner(files, await this.#clusterId(context))
   }
 
   /** Only the tasks that write use the cache, because they run one at a time. */
   async #using<T>(
     context: TaskContext,
     mode: 'read' | 'write',
-    use: (archive: Archive) => Promise<T>,
+    use: (archive: Archive, confirmOwner: () => Promise<void>) => Promise<T>,
     keys?: readonly Uint8Array[],
   ): Promise<T> {
     const ports = this.#ports
     const { signal } = context
     const files = ports.openFiles(this.#access, signal)
-    if (mode === 'write') await claimArchive(files, (await this.#run.store.admin.status({ signal })).clusterId)
+    const confirmOwner =
+      mode === 'write' ? await claimArchive(files, await this.#clusterId(context)) : () => Promise.resolve()
     const cache = mode === 'write' ? ports.scratch(this.#run.job, 'cache') : undefined
     const damaged = new Set<string>()
     const onDamage = (name: string): void => void (damaged.size < jobLimits.notesMax && damaged.add(name))
     try {
       return await use(
         openArchive(ports.env, { files, masterKeys: keys ?? (await ports.masterKeys()), cache, onDamage }),
+        confirmOwner,
       )
     } finally {
       await this.#noteDamage(context, [...damaged])
@@ -243,9 +294,11 @@ class ArchiveTasks implements TaskBodies {
   }
 
   /** The status shows only what the store lists, so it also notices points that have vanished. */
-  async #list(archive: Archive, { state, update, signal }: TaskContext): Promise<void> {
+  async #list(archive: Archive, context: TaskContext): Promise<void> {
+    const { state, update, signal } = context
     const run = this.#run
     const list = await archive.points()
+    await this.#checkOwner(archive, context)
     const points = restorable(list).map(describePoint)
     const { timeMs } = await run.store.admin.clockStatus({ signal })
     const stored = new Set([...points, ...list.unreadable.filter(({ keyCheck }) => keyCheck)].map(({ id }) => id))

@@ -11,6 +11,7 @@ import type { KeepRule } from '../../model/archive/points.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { StoredFile } from '../../ports/archive/files.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
+import { readRestores } from '../restore/restore-notes.ts'
 import { damageOnly } from '../store/encrypted-files.ts'
 import type { Archive, ArchiveEnv, ListedPoint, PointList } from '../types.ts'
 import { type Mark, namesPerMark, readMarks, writeMark } from './marks.ts'
@@ -28,6 +29,8 @@ export interface PruneOptions {
   /** The newest rehearsed point, and those that are being read. Consulted again after each `confirmLease`. */
   readonly protectedIds: ReadonlySet<string>
   readonly confirmedMs: number
+  /** Gives up the unfinished point. `first`: the archive never had a finished one, so the store may list none. */
+  readonly discards?: 'first' | 'next' | undefined
   /** How long a marked file stays. Default a day. */
   readonly graceMs?: number | undefined
   /** Rejects unless the caller has held the job's lease since before the pass. */
@@ -52,9 +55,11 @@ function removalOf(id: string): string {
   return `delete all versions of ${copiesOf(pointName(id)).join(' and ')} in the store`
 }
 
-function problemOf({ points, unreadable: [first, ...others] }: PointList): string | undefined {
+function problemOf({ points, unreadable: [first, ...others] }: PointList, isNew: boolean): string | undefined {
   if (first === undefined) {
-    return points.length > 0 ? undefined : 'the store lists no point: check its bucket, then run "holdfast archive run"'
+    return points.length > 0 || isNew
+      ? undefined
+      : 'the store lists no point: check its bucket, then run "holdfast archive run"'
   }
   const point = `point ${first.id}${others.length > 0 ? ` (1 of ${others.length + 1} unreadable points)` : ''}`
   return first.keyCheck === undefined
@@ -96,17 +101,22 @@ class Pass {
 
   /** Like each step that can stop the pass, it resolves to the cause. */
   async #steps(): Promise<string | undefined> {
-    const { archive, keep, protectedIds } = this.#options
+    const { archive, keep, protectedIds, discards } = this.#options
     const marks = await readMarks(archive)
     const list = await archive.points()
     const { points } = list
-    const expired = new Set(expiredPoints(points, keep, this.#now).filter(({ id }) => !protectedIds.has(id)))
+    const drafts = discards === undefined ? [] : points.filter(({ state }) => state === 'draft')
+    if (drafts.some(({ lockedUntilMs }) => lockedUntilMs > this.#now.storeMs))
+      return 'the files of the unfinished point are locked, so giving it up would free nothing: give the store more space'
+    const expired = new Set(
+      [...expiredPoints(points, keep, this.#now), ...drafts].filter(({ id }) => !protectedIds.has(id)),
+    )
     return (
-      problemOf(list) ??
+      problemOf(list, discards === 'first') ??
       (await this.#keep(points.filter((point) => !expired.has(point)))) ??
       (await this.#list(points, marks)) ??
       (await this.#removePoints(expired, await this.#fallbackOf(points))) ??
-      (await this.#sweep(marks))
+      (await this.#sweep(marks, points))
     )
   }
 
@@ -160,19 +170,28 @@ class Pass {
 
   async #removePoints(expired: Iterable<ListedPoint>, fallback: ListedPoint | undefined): Promise<string | undefined> {
     const { archive, protectedIds } = this.#options
+    // Read last, because a restore may have begun during the survey.
+    const { pointIds, expiredNotes } = await readRestores(archive.files)
     const left: ListedPoint[] = []
     for (const point of expired) {
       await this.#confirm()
-      if (point === fallback || protectedIds.has(point.id) || !(await archive.removePoint(point))) left.push(point)
+      const isRead = protectedIds.has(point.id) || pointIds.includes(point.id)
+      if (point === fallback || isRead || !(await archive.removePoint(point))) left.push(point)
       else this.#result.removedPoints++
     }
+    for (const name of expiredNotes) await this.#confirm().then(() => archive.files.remove(name))
     return this.#keep(left)
   }
 
   /** Deletes before it marks, because a full store has no room for a mark. */
-  async #sweep(marks: readonly Mark[]): Promise<string | undefined> {
-    const { graceMs = dayMs } = this.#options
+  async #sweep(marks: readonly Mark[], points: readonly ListedPoint[]): Promise<string | undefined> {
+    const { graceMs = dayMs, discards } = this.#options
     const { unused } = this.#survey
+    if (discards !== undefined) {
+      // No restore can need a file that is newer than every finished point.
+      const finishedMs = points.reduce((most, one) => (one.state === 'draft' ? most : Math.max(most, one.storedMs)), 0)
+      await this.#delete([...unused.values()].filter(({ storedMs }) => storedMs > finishedMs))
+    }
     const unmarked = new Map(unused)
     for (const { made, files } of marks) {
       const ageMs = agreedSpanMs(made, this.#now)

@@ -6,19 +6,22 @@
 
 import { fromUtf8 } from '../../base/bytes.ts'
 import { encode } from '../../base/schema.ts'
+import type { JobSettings } from '../../core/meta/jobs/schema.ts'
 import { readAuthority } from '../../core/meta/machines/read.ts'
 import { authorityRecord, machineKeys } from '../../core/meta/machines/schema.ts'
 import { accessRecord, type Revocation, revocationsRecord } from '../../core/meta/schema/access-records.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { unsealAuthority } from '../../meta/enrollment/sealed-key.ts'
 import { isPlainKey } from '../../meta/identity/identify.ts'
+import { decryptSecret } from '../../meta/jobs/secrets.ts'
 import { KeyRing } from '../../meta/keys/ring.ts'
 import { type FirstMember, restoreDirectory, withStore } from '../../meta/recovery/restore.ts'
 import { stateName } from '../../meta/state/machine.ts'
 import { createPoints, type MetaPoints } from '../../meta/state/queries.ts'
 import type { NodeStores } from '../../meta/wal/backend.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
-import { nodeRoles } from '../../model/access/security.ts'
+import { type Credentials, nodeRoles } from '../../model/access/security.ts'
+import { archiveSpecOf, parsedObject } from '../../model/archive/spec.ts'
 import { StoreError } from '../../model/errors.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Kv, KvOperation } from '../../ports/kv.ts'
@@ -26,6 +29,7 @@ import type { Authority } from '../../ports/security/enrollment.ts'
 import type { OnWork } from '../../server/restore/progress.ts'
 import { loadImage } from '../image/load.ts'
 import type { Archive, ArchiveEnv, Point } from '../types.ts'
+import type { OriginalArchive } from './source-job.ts'
 
 type RestoreEnv = Pick<ArchiveEnv, 'clock' | 'crypto'>
 
@@ -51,6 +55,7 @@ export interface RestoredPoint {
   readonly authority: Authority | undefined
   /** False if the cluster has no valid admin key to give to its machines. */
   readonly hasAdminKey: boolean
+  readonly archives: readonly OriginalArchive[]
 }
 
 function masterKeyOf({ crypto }: RestoreEnv, { archive, point }: PointRestore): Uint8Array {
@@ -102,6 +107,27 @@ async function adoptSecurity(
   }
 }
 
+function originalArchives(
+  { crypto }: RestoreEnv,
+  kv: Kv,
+  jobs: JobSettings[],
+  masterKey: Uint8Array,
+): OriginalArchive[] {
+  const ring = new KeyRing(
+    { crypto, masterKey },
+    createPoints((key) => kv.getSync(key)),
+  )
+  return jobs.flatMap((job) => {
+    const credentials = parsedObject(decryptSecret(ring, job)) as Credentials | undefined
+    try {
+      return { name: job.name, spec: archiveSpecOf(job), credentials }
+    } catch {
+      // An archive with unreadable settings did not run at the original either.
+      return []
+    }
+  })
+}
+
 /** `stores` is an empty directory, or that of an interrupted call. Rejects with CONDITION_FAILED for any other. */
 export async function restorePoint(env: RestoreEnv, stores: NodeStores, options: PointRestore): Promise<RestoredPoint> {
   const { archive, point, node, addresses, onWork } = options
@@ -115,10 +141,11 @@ export async function restorePoint(env: RestoreEnv, stores: NodeStores, options:
     onWork?.({ work: 'restore', subject: 'load the metadata', unit: 'records', done, total: null })
   const { clusterId, member } = await restoreDirectory(stores, { node, clusterId: image.clusterId }, () =>
     withStore(stores, stateName, async (kv) => {
-      await loadImage(kv, archive.table(point.records), image, { ...options, onProgress })
+      const removed = await loadImage(kv, archive.table(point.records), image, { ...options, onProgress })
       const security = await adoptSecurity(env, kv, options, masterKey)
-      return { node, addresses, source: image, copy: true, hasOwnChunks: true, security }
+      const archives = originalArchives(env, kv, removed, masterKey)
+      return { node, addresses, source: image, copy: true, hasOwnChunks: true, security, archives }
     }),
   )
-  return { clusterId, masterKey, ...member.security }
+  return { clusterId, masterKey, ...member.security, archives: member.archives }
 }

@@ -29,6 +29,11 @@ const pauseMs = { first: 1000, max: 60_000 }
 /** A run gives up on deleted chunks after this many images in a row that were no closer to a complete point. */
 const stalledImagesMax = 3
 
+/** After a takeover, the newest point may lack the restored data. */
+function baseOf(points: readonly Point[], { isBase }: RunOptions): Point | undefined {
+  return (isBase && points.findLast(isBase)) ?? points.at(-1)
+}
+
 class Run {
   readonly #env: ArchiveEnv
   readonly #options: RunOptions
@@ -55,8 +60,9 @@ class Run {
     this.#sequenceMin = unreadable.reduce((most, { storedMs }) => Math.max(most, Math.ceil(storedMs)), 0)
     this.#avoided = avoided
     this.#saved = points.at(-1)
-    this.#tables = this.#saved ?? { records: [], locations: [], packs: [] }
-    this.#locks = new Locks(env.clock, options.archive, options.lockMs, this.#saved)
+    const base = baseOf(points, options)
+    this.#tables = base ?? { records: [], locations: [], packs: [] }
+    this.#locks = new Locks(env.clock, options.archive, options.lockMs, base)
     this.#pacer = new Pacer(env.clock, options.rate)
     this.#startMs = this.#savedMs = env.clock.monotonicMs()
   }
@@ -225,7 +231,7 @@ class Run {
 /** Must not run beside a pruning of the same archive. */
 export async function makePoint(env: ArchiveEnv, options: RunOptions): Promise<Point> {
   const { points, unreadable } = await options.archive.points()
-  const previous = points.at(-1)
+  const previous = baseOf(points, options)
   const needed = unreadable.findLast(({ keyCheck }) => keyCheck !== undefined)?.keyCheck
   // Starting again would send everything, and begin a second sequence of points.
   if (previous === undefined && needed !== undefined) {

@@ -27,7 +27,9 @@ export interface RunOptions {
   readonly rate: number
   /** Files that are damaged or missing. The point names none of them. */
   readonly damaged: Iterable<string>
-  /** Rejects unless this process still holds the job's lease. */
+  /** The run inherits from the newest point for which this is true, or else from the newest of all. */
+  readonly isBase?: ((point: Point) => boolean) | undefined
+  /** Rejects unless this process still holds the job's lease, and its cluster owns the archive. */
   readonly confirmLease: () => Promise<void>
   readonly onProgress: (progress: RunProgress) => void
   readonly signal: AbortSignal

@@ -111,6 +111,12 @@ export async function rehearse(run: Run, flags: WaitFlags): Promise<void> {
   run.result(report, `the rehearsal of point ${report.point} passed: ${read}${estimate}${damaged}`)
 }
 
+export async function prune(run: Run, flags: WaitFlags & { readonly unfinished?: boolean }): Promise<void> {
+  const { unfinished } = flags
+  const archive = await request(run, flags, (options) => archivesOf(run).prune({ ...options, unfinished }))
+  if (archive !== null) run.result(archive, `pruned archive ${archive.name}`)
+}
+
 /** A monitor may see the status, but no names. */
 async function incompleteOf(run: Run, archive: ArchiveStatus): Promise<AffectedObject[]> {
   try {

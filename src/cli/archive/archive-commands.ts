@@ -64,6 +64,9 @@ export function addArchiveCommands(program: Command, surroundings: Surroundings)
       'the store, as https://HOST:PORT/BUCKET[/PREFIX]',
     ),
   ).addHelpText('after', examples('holdfast archive attach --name old --from https://s3.example/vault'))
+  command('prune', 'remove expired points and unused files now')
+    .option('--unfinished', 'also give up the point in progress, and free what it has sent')
+    .option('--wait', 'return when it has ended')
   command('pause', 'stop points, pruning, rehearsals and refills')
   command('resume', 'continue after a pause')
   command('rm', 'remove the archive from the cluster; its files stay in the store')

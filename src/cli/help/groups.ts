@@ -48,7 +48,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'cert',
     'token',
   ],
-  'Back up and recover:': ['archive', 'backup', 'restore', 'master-key', 'deletes', 'replication'],
+  'Back up and recover:': ['archive', 'backup', 'restore', 'takeover', 'master-key', 'deletes', 'replication'],
   'Test and measure:': ['drill', 'bench'],
   'Set up and learn:': ['apply', 'migrate', 'env', 'profile', 'completion', 'help'],
 }

@@ -11,6 +11,7 @@ const dayMs = 24 * hourMs
 const firstRehearsalMs = 5 * minuteMs
 /** A store that damages every file must not cause an endless series of points and rehearsals. */
 const quickRehearsalsMax = 3
+const discardAttempts = 3
 const refillEveryMs = 30_000
 /** Reading the metadata takes at most this share of the time, unless the operator sets the interval. */
 const scanShare = 0.1
@@ -25,6 +26,13 @@ export function intervalOf(
 
 export function isRequested(task: ArchiveTask, spec: ArchiveSpec, state: ArchiveState): boolean {
   return (spec.requests[task] ?? 0) > (state.runs?.[task]?.request ?? 0)
+}
+
+/** True until pruning has given up the unfinished point, or has failed three times. A later one must not be given up. */
+export function isDiscarding({ discardRequest = 0 }: ArchiveSpec, { runs }: ArchiveState): boolean {
+  const { request = 0, failure } = runs?.prune ?? {}
+  if (discardRequest !== request) return discardRequest > request
+  return discardRequest > 0 && failure !== undefined && failure.count < discardAttempts
 }
 
 /** The first retries are quick, because an election can fail a task. */
@@ -70,8 +78,11 @@ function waitOf(
 /** 0 or less: the task is due. Infinite: only a change makes it due. */
 export function dueInMs(task: ArchiveTask, spec: ArchiveSpec, state: ArchiveState, nowMs: number): number {
   if (spec.readOnly && (task === 'point' || task === 'prune')) return Infinity
+  const discards = isDiscarding(spec, state)
+  if (discards && task === 'point') return Infinity
   if (isRequested(task, spec, state)) return 0
-  if ((task === 'prune' || task === 'rehearsal') && (spec.readOnly || state.newest === undefined)) return Infinity
+  const needsPoint = task === 'rehearsal' || (task === 'prune' && !discards)
+  if (needsPoint && (spec.readOnly || state.newest === undefined)) return Infinity
   const [fromMs, waitMs] = waitOf(task, spec, state, state.runs?.[task])
   const isOrdered = Object.values(state.runs ?? {}).every(({ endedMs }) => endedMs <= nowMs)
   if (isOrdered && followsFailedRehearsal(task, state)) return 0

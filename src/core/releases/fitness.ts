@@ -11,6 +11,7 @@ const ofDeliveries: readonly HealthCodeName[] = [
   'REPLICATOR_MISSING',
   'EXPIRY_WAITING',
   'ALERT_FAILING',
+  'TAKEOVER_PENDING',
 ]
 /** PUTS_REFUSED and META_LOW_SPACE report the lack of space itself. */
 const forecasts: readonly HealthCodeName[] = ['SPACE_LOW', 'META_FILLING_UP']

@@ -13,6 +13,7 @@ import {
   type StoredJob,
 } from '../../core/meta/jobs/read.ts'
 import type { JobSecret } from '../../core/meta/jobs/schema.ts'
+import { isSuspended } from '../../core/meta/jobs/suspension.ts'
 import { StoreError } from '../../model/errors.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
 import {
@@ -188,6 +189,7 @@ function entryOf(deps: HandlerDeps, job: StoredJob): JobEntry {
     createdMs,
     spec,
     paused,
+    isSuspended: isSuspended(job),
     revision,
     state: readJobState(deps.machine.points.records, number),
     flows: [...progress.flows],

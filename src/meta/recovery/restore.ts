@@ -12,6 +12,9 @@ import { toHex } from '../../base/bytes.ts'
 import { decode, encode } from '../../base/schema.ts'
 import { readHold } from '../../core/meta/history/read.ts'
 import { historyKeys, holdRecord } from '../../core/meta/history/schema.ts'
+import { readJob, readJobTable } from '../../core/meta/jobs/read.ts'
+import { jobKeys, jobLeaseRecord, jobSettingsRecord } from '../../core/meta/jobs/schema.ts'
+import { suspended } from '../../core/meta/jobs/suspension.ts'
 import { restoreKey, restoreRecord } from '../../core/meta/machines/restore-record.ts'
 import { type AccessRecord, accessRecord } from '../../core/meta/schema/access-records.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
@@ -32,7 +35,7 @@ import { damaged, fillStore } from '../state/image.ts'
 import { applyIdGap, idGapFor, restoreIdGap } from './id-gap.ts'
 import { beginLog, type NodeStores, openBackend } from '../wal/backend.ts'
 import { stateName } from '../state/machine.ts'
-import { createPoints } from '../state/queries.ts'
+import { createPoints, type MetaPoints } from '../state/queries.ts'
 import { appendConfig, drawIncarnation, storageAddressesOf } from './recover.ts'
 
 const leasesAtOnce = 1024
@@ -63,6 +66,8 @@ export interface FirstMember extends Pick<RestoreOptions, 'node' | 'addresses' |
   readonly isChosen?: boolean | undefined
   /** With `copy`: it gets its chunks from an archive, and never reads the original's storage nodes. */
   readonly hasOwnChunks?: boolean | undefined
+  /** The disks may be copies, so no job may reach the original's archive, receivers or other site. */
+  readonly mayBeTrial?: boolean | undefined
 }
 
 export interface RestoreReport {
@@ -189,7 +194,12 @@ async function clear(stores: NodeStores): Promise<void> {
 /** Makes the loaded state that of the new cluster. Resolves to its new applied index and its term. */
 async function prepareState(
   kv: Kv,
-  { source: { clusterId: sourceClusterId, incarnation: sourceIncarnation }, isChosen, hasOwnChunks }: FirstMember,
+  {
+    source: { clusterId: sourceClusterId, incarnation: sourceIncarnation },
+    isChosen,
+    hasOwnChunks,
+    mayBeTrial,
+  }: FirstMember,
   { clusterId, clusterIncarnation }: Identity,
 ): Promise<{ readonly index: number; readonly term: number }> {
   const { index: sourceIndex, term } = readApplied(kv)
@@ -197,7 +207,7 @@ async function prepareState(
   const index = await applyIdGap(kv, idGapFor(restoreIdGap, clusterIncarnation - sourceIncarnation), clusterId)
   const points = createPoints((key) => kv.getSync(key))
   const access = points.access()
-  const writes: KvOperation[] = []
+  const writes = mayBeTrial ? suspendJobs(points) : []
   // Without a master key there are no capabilities, and an older cluster version has no such record.
   if (clusterId !== sourceClusterId && !hasOwnChunks && access.masterKeyCheck !== '') {
     const copy = { copyOf: access.copyOf || sourceClusterId, epoch: access.epoch + copyEpochGap }
@@ -214,6 +224,19 @@ async function prepareState(
   }
   await kv.batch(writes, { sync: true })
   return { index, term }
+}
+
+/** An `archive get` only reads, and its pause would end it. */
+function suspendJobs({ records }: MetaPoints): KvOperation[] {
+  return readJobTable(records).jobs.flatMap(({ of, number }): KvOperation[] => {
+    const job = readJob(records, number)
+    if (job === undefined || job.settings.paused || of === 'archive-get') return []
+    const { settings, lease } = suspended(job.settings, job.lease.renewedMs)
+    return [
+      { type: 'put', key: jobKeys.settings(number), value: encode(jobSettingsRecord, settings) },
+      { type: 'put', key: jobKeys.lease(number), value: encode(jobLeaseRecord, lease) },
+    ]
+  })
 }
 
 /** The addresses of the storage nodes. */

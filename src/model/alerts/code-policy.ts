@@ -132,6 +132,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   PROXY_UNTRUSTED: chosen,
   NODE_MAINTENANCE: 'The work is planned. A node that is still down when the maintenance ends is reported.',
   ADDRESS_SUSPENDED: reminder,
+  TAKEOVER_PENDING: reminder,
   ALERTS_MISSING: 'No target could receive it.',
   WRITE_TEST_FAILED: ofDoctor,
   DENY_INEFFECTIVE: ofDoctor,

@@ -5,7 +5,7 @@ export const alertCodes = {
     meaning:
       'No alert target receives messages, so a failure sends no message. After a restore on other machines, the targets are suspended, because the cluster may be a rehearsal. This is a notice: it does not change the verdict.',
     check: '`holdfast alert ls` lists the targets.',
-    act: 'Add a mail address or a chat with `holdfast alert add`. If a restored cluster replaces the original, run `holdfast alert resume`.',
+    act: 'Add a mail address or a chat with `holdfast alert add`. If a restored cluster replaces the original, run `holdfast takeover --yes`.',
     verify: 'The message of `holdfast alert test` arrives.',
     undo: '`holdfast alert rm NAME`.',
     page: 'alerts.md',

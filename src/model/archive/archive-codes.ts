@@ -19,7 +19,7 @@ export const archiveCodes = {
     ...ofPoints,
     meaning:
       'Making a point, listing, pruning or refilling has failed three times in a row. The archiver keeps trying.',
-    act: 'Make the store reachable, or give it more space. If it refuses the key, run `holdfast archive set --new-key`. Do not delete files of the archive by hand: new points need old files. Only if it never had a point may you pause it and empty its prefix.',
+    act: 'Make the store reachable, or give it more space. If it refuses the key, run `holdfast archive set --new-key`. If an unfinished point has filled the store, leave buckets out and run `holdfast archive prune --unfinished`. Do not delete files of the archive by hand: new points need old files. If a restored cluster has taken the archive over, stop the one of the two that you do not keep.',
   },
   ARCHIVE_POINTS_LOST: {
     ...common,
@@ -82,7 +82,7 @@ export const archiveCodes = {
     ...ofPoints,
     meaning: `The cluster only reads the archive of another one, as after a restore. New data is not archived. ${notice}`,
     check: '`holdfast archive status` lists the archives.',
-    act: 'Run `holdfast archive add` with a new bucket or prefix. Keep the old files until the new archive has passed a rehearsal.',
+    act: 'If this cluster replaces the original, run `holdfast takeover --yes`. Otherwise run `holdfast archive add` with a new bucket or prefix, and keep the old files until the new archive has passed a rehearsal.',
   },
   REHEARSAL_FAILED: {
     ...ofRehearsals,

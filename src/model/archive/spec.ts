@@ -36,12 +36,33 @@ export interface ArchiveSettings {
 export const archiveTasks = ['list', 'point', 'prune', 'rehearsal', 'refill'] as const
 export type ArchiveTask = (typeof archiveTasks)[number]
 
+/** An archive of the cluster from which this one was restored. */
+export interface SuspendedArchive {
+  readonly name: string
+  readonly settings: ArchiveSettings & { readonly readOnly: boolean }
+  /** Absent for the archive that the restore has read. */
+  readonly place?: ArchivePlace
+}
+
+/** The archives that a takeover continues. Their keys are in the job's secret, as `originals`. */
+export interface Suspended {
+  readonly archives: readonly SuspendedArchive[]
+  /** When the store received the newest point that the restore saw. */
+  readonly newestStoredMs: number
+}
+
 export interface ArchiveSpec extends ArchiveSettings {
   readonly place: ArchivePlace
   /** Another cluster's archive. It serves refills and `archive get`, and is never written or pruned. */
   readonly readOnly: boolean
   /** The id of the point from which this cluster was restored. */
   readonly restoredPoint?: string
+  /** Only with `restoredPoint`. */
+  readonly suspended?: Suspended
+  /** After a takeover: the restored point, from which this cluster's first point inherits. */
+  readonly basePoint?: string
+  /** The number of the request to prune that also gives up the unfinished point. */
+  readonly discardRequest?: number
   /** An operator raises a number to have that task run once more. */
   readonly requests: Readonly<Partial<Record<ArchiveTask, number>>>
 }

@@ -78,6 +78,8 @@ export interface Job extends JobName {
   /** The operator's settings, as JSON. The cluster does not interpret them. */
   readonly spec: string
   readonly paused: boolean
+  /** Present if a restore has paused it. */
+  readonly isSuspended?: true
   /** Rises with each change of `spec`, `paused` or the secret. */
   readonly revision: number
   /** The replicator's own state, as JSON. The cluster does not interpret it. */

@@ -1,6 +1,7 @@
 /**
  * One cluster writes to a prefix, because each would prune the other's files. Not every store has conditional writes, so
- * each cluster writes its own owner file, and the oldest wins. Reading it needs no master key.
+ * each cluster writes its own files. The highest takeover wins, and without one the oldest owner file. Reading them needs
+ * no master key.
  */
 
 import { utf8 } from '../../base/bytes.ts'
@@ -9,30 +10,90 @@ import type { ArchiveFiles } from '../../ports/archive/files.ts'
 
 const note = 'This prefix holds a Holdfast archive. Restore it with `holdfast server --restore --from URL`.\n'
 
+interface Ownership {
+  readonly owner: string | undefined
+  /** The number of the last takeover, or 0. */
+  readonly takeover: number
+  /** The clusters that have an owner file. */
+  readonly claimants: readonly string[]
+}
+
 export function ownerFileName(clusterId: string): string {
   return `owners/${clusterId}.owner`
 }
 
-/** Resolves to false if the prefix has no owner. Rejects with WRONG_CLUSTER if it has another. */
-export async function checkOwner(files: ArchiveFiles, clusterId: string): Promise<boolean> {
-  let owner: { id: string; storedMs: number } | undefined
+async function readOwnership(files: ArchiveFiles): Promise<Ownership> {
+  let oldest: { id: string; storedMs: number } | undefined
+  let last: { id: string; number: number } | undefined
+  const claimants: string[] = []
   for await (const { name, storedMs } of files.list('owners/')) {
-    const id = /^owners\/([\w-]{1,64})\.owner$/.exec(name)?.[1]
-    if (id !== undefined && storedMs < (owner?.storedMs ?? Infinity)) owner = { id, storedMs }
+    const [, id, number] = /^owners\/([\w-]{1,64})\.(?:owner|(\d{1,9})\.takeover)$/.exec(name) ?? []
+    if (id === undefined) continue
+    if (number === undefined) {
+      claimants.push(id)
+      if (storedMs < (oldest?.storedMs ?? Infinity)) oldest = { id, storedMs }
+    } else if (Number(number) > (last?.number ?? 0)) last = { id, number: Number(number) }
   }
-  if (owner === undefined) return false
-  if (owner.id === clusterId) return true
+  return { owner: (last ?? oldest)?.id, takeover: last?.number ?? 0, claimants }
+}
+
+function refuseOther({ owner, takeover }: Ownership, clusterId: string): void {
+  if (owner === undefined || owner === clusterId) return
   throw new StoreError(
     'WRONG_CLUSTER',
-    `this prefix holds the archive of another cluster (${owner.id}): choose another prefix`,
+    takeover === 0
+      ? `this prefix holds the archive of another cluster (${owner}): choose another prefix, or run "holdfast takeover" if this cluster replaces that one`
+      : `another cluster (${owner}) has taken over this archive after a restore, and only that one writes to it: stop this cluster if it was replaced, or else choose another prefix`,
   )
 }
 
-/** Call it before each run that writes or removes files. */
-export async function claimArchive(files: ArchiveFiles, clusterId: string): Promise<void> {
-  if (await checkOwner(files, clusterId)) return
-  await files.put(ownerFileName(clusterId), [utf8(note)], 0)
-  if (!(await checkOwner(files, clusterId))) {
-    throw new StoreError('UNAVAILABLE', "the archive's store does not list a file that it has accepted")
+/** Resolves to false if the prefix has no owner. Rejects with WRONG_CLUSTER if it has another. */
+export async function checkOwner(files: ArchiveFiles, clusterId: string): Promise<boolean> {
+  const found = await readOwnership(files)
+  refuseOther(found, clusterId)
+  return found.owner !== undefined
+}
+
+async function writeOwnerFile(files: ArchiveFiles, name: string, clusterId: string): Promise<Ownership> {
+  await files.put(name, [utf8(note)], 0)
+  const found = await readOwnership(files)
+  refuseOther(found, clusterId)
+  if (found.owner !== undefined) return found
+  throw new StoreError('UNAVAILABLE', "the archive's store does not list a file that it has accepted")
+}
+
+/**
+ * Release 0.5.0 knows only the oldest owner file, and claims a prefix without one. So the new owner's file comes first.
+ * Resolves to false if a lock keeps a former owner's file.
+ */
+async function replaceOwnerFiles(files: ArchiveFiles, { claimants }: Ownership, clusterId: string): Promise<boolean> {
+  if (!claimants.includes(clusterId)) await files.put(ownerFileName(clusterId), [utf8(note)], 0)
+  let isAlone = true
+  for (const id of claimants) if (id !== clusterId && !(await files.remove(ownerFileName(id)))) isAlone = false
+  return isAlone
+}
+
+/**
+ * Call it before each run that writes or removes files. The returned function rejects if another cluster has owned the
+ * prefix since then.
+ */
+export async function claimArchive(files: ArchiveFiles, clusterId: string): Promise<() => Promise<void>> {
+  const found = await readOwnership(files)
+  refuseOther(found, clusterId)
+  if (found.owner === undefined) await writeOwnerFile(files, ownerFileName(clusterId), clusterId)
+  else if (found.takeover > 0) await replaceOwnerFiles(files, found, clusterId)
+  return async () => {
+    const now = await readOwnership(files)
+    refuseOther(now, clusterId)
+    if (now.takeover !== found.takeover)
+      throw new StoreError('FENCED', 'the archive had another owner during this task')
   }
+}
+
+/** Makes the cluster the owner. Resolves to false if a former owner with release 0.5.0 cannot notice that yet. */
+export async function takeOverPrefix(files: ArchiveFiles, clusterId: string): Promise<boolean> {
+  const before = await readOwnership(files)
+  const name = `owners/${clusterId}.${before.takeover + 1}.takeover`
+  const found = before.owner === clusterId ? before : await writeOwnerFile(files, name, clusterId)
+  return replaceOwnerFiles(files, found, clusterId)
 }

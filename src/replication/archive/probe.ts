@@ -8,7 +8,7 @@ import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import type { S3Connection } from '../s3/connection.ts'
 import { S3Reader } from '../s3/reader.ts'
 import { s3ArchiveFiles } from './files.ts'
-import { checkOwner, claimArchive } from './owner.ts'
+import { checkOwner, claimArchive, takeOverPrefix } from './owner.ts'
 
 export interface ProbeOptions {
   readonly bucket: string
@@ -16,6 +16,8 @@ export interface ProbeOptions {
   readonly clusterId: string
   /** 0: no lock. */
   readonly lockMs: number
+  /** Takes the prefix from another cluster. */
+  readonly takesOver?: boolean
 }
 
 interface Probe extends ProbeOptions {
@@ -90,10 +92,10 @@ export async function probeStore(
   options: ProbeOptions,
   signal: AbortSignal,
 ): Promise<{ readonly warnings: readonly string[] }> {
-  const { bucket, prefix, clusterId, lockMs } = options
+  const { bucket, prefix, clusterId, lockMs, takesOver = false } = options
   const files = s3ArchiveFiles(connection, bucket, prefix, signal)
   const probe: Probe = { ...options, connection, reader: new S3Reader(connection), files, signal, warnings: [] }
-  await checkOwner(files, clusterId)
+  if (!takesOver) await checkOwner(files, clusterId)
   await checkLifecycle(probe)
   if (lockMs > 0) await checkLockSetting(probe)
   await tryFile(probe)
@@ -102,6 +104,11 @@ export async function probeStore(
   for await (const { name, storedMs } of files.list('probes/')) {
     if (/^probes\/[\da-f]{32}\.probe$/.test(name) && storedMs + 2 * trialLockMs < nowMs) await files.remove(name)
   }
-  await claimArchive(files, clusterId)
+  if (!takesOver) await claimArchive(files, clusterId)
+  else if (!(await takeOverPrefix(files, clusterId))) {
+    probe.warnings.push(
+      `${bucket} has locked the former owner's file. Until that lock ends, an original with release 0.5.0 would go on writing: keep it off`,
+    )
+  }
   return { warnings: probe.warnings }
 }

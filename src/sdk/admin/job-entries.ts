@@ -39,6 +39,7 @@ export function jobOf(job: holdfast.v1.Job.$Properties): Job {
     createdMs: job.createdMs ?? 0,
     spec: job.spec ?? '',
     paused: job.paused ?? false,
+    ...(job.isSuspended ? { isSuspended: true } : {}),
     revision: job.revision ?? 0,
     state: job.state ?? '',
     flows: (job.flows ?? []).map(flowOf),

@@ -93,7 +93,9 @@ export async function restoreNode(env: RestoreEnv, stores: NodeStores, options: 
     const state = await search.build()
     const checked = await withStore(stores, stateName, (kv) => check(env, options, sources, state, kv))
     const isChosen = named !== undefined && options.dir !== undefined
-    return { ...checked, state, copy, isChosen, source: state.start }
+    // A machine that remembers no cluster has only the disks.
+    const mayBeTrial = options.dir !== undefined && options.laterMembers === undefined
+    return { ...checked, state, copy, isChosen, mayBeTrial, source: state.start }
   })
   const { file, start, applied, mark } = member.state
   return {

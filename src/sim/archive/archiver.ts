@@ -44,7 +44,7 @@ export function openFiles(env: ArchiveEnv, s3: MemoryS3, access: ArchiveAccess, 
 export function archiverHost(site: Site, index: number, s3: MemoryS3, crypto: Crypto): ClientHost {
   const scratch = { cache: new MemoryScratch(), work: new MemoryScratch() }
   const random = site.random.fork('scratch')
-  return new ClientHost(site, `a${index + 1}`, (own, host) => {
+  return new ClientHost(site, `${site.prefix}a${index + 1}`, (own, host) => {
     for (const { stored } of Object.values(scratch)) {
       for (const [name, bytes] of stored) {
         if (random.chance(0.1)) stored.delete(name)

@@ -2,6 +2,8 @@
  * Two archivers keep the archive of a busy cluster, through crashes, pauses, elections, store faults, key rotations and
  * wrong clocks. Days pass in leaps of all clocks, so that points expire and packs are pruned.
  *
+ * In half of the runs, a restored cluster takes the archive over (succession.ts).
+ *
  * Then the cluster is destroyed. Every point that was ever listed is restored into a new cluster and compared with the
  * model. The restore gets only the point's master key, and the files that were there for the point's whole life and
  * had the lock that it claims.
@@ -36,6 +38,7 @@ import { buckets, readFacts } from './facts.ts'
 import { identityCompressor } from './fakes.ts'
 import { Model } from './model.ts'
 import { Site } from './site.ts'
+import { Succession } from './succession.ts'
 import { User } from './user.ts'
 import { type PointLife, WatchedBucket } from './watched-bucket.ts'
 
@@ -67,6 +70,7 @@ export class ArchiveScenario extends SimRun {
   readonly #archivers: readonly ClientHost[]
   readonly #model: Model
   readonly #user: User
+  #succession: Succession | undefined
   #leaptMs = 0
   #hasFaults = false
   #isStoreFull = false
@@ -141,10 +145,12 @@ export class ArchiveScenario extends SimRun {
     for (const archiver of this.#archivers) archiver.start()
   }
 
-  #faultOf({ method, key }: MemoryRequest): Fault | undefined {
+  #faultOf(request: MemoryRequest): Fault | undefined {
+    const { method, key } = request
     const { random, world } = this
     if (foreignFiles.includes(key)) this.fail(new Error(`${method} of the foreign file ${key}`))
     if (method !== 'GET') world.note('store', `${method} ${key} by ${world.last?.id}`)
+    this.#succession?.observe(request)
     if (!this.#hasFaults) return undefined
     const sender = this.#archivers.find(({ host }) => host === world.last)
     // The few writes of points and marks are the ones that decide.
@@ -278,6 +284,25 @@ export class ArchiveScenario extends SimRun {
     }
   }
 
+  async #succeed(): Promise<void> {
+    const [random, [archiver]] = [this.random.fork('succession'), this.#archivers]
+    if (archiver === undefined || random.chance(0.5)) return
+    const parts = {
+      run: this,
+      env: this.#env,
+      original: this.#site,
+      archiver,
+      s3: this.#s3,
+      access: this.#access('archive'),
+      archive: this.#open('archive', this.#masterKeys),
+      keyOf: (point: Point) => this.#keyOf(point),
+      leap: (ms: number) => this.#leap(ms),
+      count: (event: string) => void this.#count(event),
+    }
+    this.#succession = new Succession(parts, random)
+    await this.#succession.run()
+  }
+
   /** Returns what is wrong with the point. */
   async #judge({ files, removedMs = Infinity }: PointLife): Promise<string | undefined> {
     const bucket = this.#s3.createBucket('remains')
@@ -301,7 +326,10 @@ export class ArchiveScenario extends SimRun {
     }
     await site.start()
     const missing = await refillPoint(this.#env, { ...from, store: site.store })
-    const problem = missing?.cause ?? this.#model.compare(point.image.index, await readFacts(site.store))
+    // No user writes to the restored cluster.
+    const base = this.#succession?.restored?.image
+    const { index } = base === undefined || base.clusterId === point.image.clusterId ? point.image : base
+    const problem = missing?.cause ?? this.#model.compare(index, await readFacts(site.store))
     site.destroy()
     return problem
   }
@@ -316,6 +344,7 @@ export class ArchiveScenario extends SimRun {
     await this.during('set up the cluster', healMs, () => this.#prepare())
     await this.during('archive under faults', 2 * chaosMs, () => this.#chaos())
     await this.during('make a point after the faults', 2 * healMs, () => this.#awaitNewPoint())
+    await this.during('restore a point and take over', 4 * healMs, () => this.#succeed())
     this.#site.destroy()
     for (const life of this.#bucket.lives) {
       const problem = await this.during(`restore point ${life.id}`, healMs, () => this.#judge(life).catch(String))

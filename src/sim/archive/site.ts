@@ -33,6 +33,8 @@ export class Site implements SimContext {
   readonly random: Seeded
   readonly invariants: Invariants
   readonly scrubs = false
+  /** Begins the names of its processes. */
+  readonly prefix: string
   readonly meta: readonly string[]
   readonly metas: readonly MetaHost[]
   readonly storages: readonly RealStorageHost[]
@@ -52,6 +54,7 @@ export class Site implements SimContext {
     this.random = run.random.fork(`site ${number}`)
     this.#security = masterKeyOnly(crypto, this.random)
     const prefix = number === 0 ? '' : `r${number}-`
+    this.prefix = prefix
     const machines = number === 0 ? [1, 2, 3, 4] : [1]
     const peers = machines.slice(0, 3).map((i) => ({ id: `${prefix}m${i}`, address: `10.${number}.0.${i}:7400` }))
     const meta = peers.map(({ address }) => address)

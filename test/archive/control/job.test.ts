@@ -160,6 +160,24 @@ describe('the job of an archive', () => {
   )
 
   it(
+    'gives up a first point that has filled the store only on request, and then starts again',
+    onSite(async (site) => {
+      const { archives, files, hooks } = await start(site)
+      const { put } = files
+      const full = (): Promise<void> => Promise.reject(new StoreError('NO_SPACE', 'the store is full'))
+      files.put = (name, ...rest) => (name.startsWith('points/') ? full() : put(name, ...rest))
+      await failureOf(archives.run({ wait: true }))
+      hooks.beforePut = full
+      expect(await failureOf(archives.prune({ wait: true }))).to.include('--unfinished')
+      expect(files.stored.size).to.be.above(1)
+      await archives.prune({ wait: true, unfinished: true })
+      expect([...files.stored.keys()].filter((name) => !name.startsWith('owners/'))).to.eql([])
+      ;[files.put, hooks.beforePut] = [put, async () => undefined]
+      expect((await archives.run({ wait: true }))?.state).to.equal('complete')
+    }),
+  )
+
+  it(
     'reports weaker settings until they are set back',
     onSite(async (site) => {
       const { jobs } = site.store.admin

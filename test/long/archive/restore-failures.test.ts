@@ -103,14 +103,16 @@ requires('minio').describe('long: failures of a restore from the archive', () =>
 
   it('archive rule 8: with --refill later, data is unavailable until the printed commands have run', async () => {
     const target = machine('later')
-    const { stdout } = await succeeds(site.restore(target, ...flags, '--refill', 'later').ended)
+    // The takeover has to write, so this restore goes around the proxy.
+    const { stdout } = await succeeds(site.restore(target, '--single', '--refill', 'later').ended)
     await target.startAsUnit()
     expect((await target.s3('GET', '/photos/a-0')).status).to.equal(503)
     const commands = [...stdout.matchAll(/^ {2}\S+ (.*) --dir /gm)].map(([, words]) => words!)
-    expect(commands).to.include.members(['status', 'archive resume --name source', 'archive add --to URL/BUCKET'])
-    for (const words of commands.slice(1, -1)) await target.ok(words)
+    expect(commands).to.include.members(['status', 'archive resume --name source', 'takeover --yes'])
+    expect(await target.cli('takeover')).to.include({ code: 4 })
+    expect((await target.cli('status')).stdout).to.match(/^degraded: .*holdfast takeover/)
+    for (const words of commands.slice(1)) await target.ok(words)
     await untilStored(target, keys)
-    await succeeds(site.cli(target, `add --to ${site.url}/second`))
     await target.ok('archive run --wait')
     await target.untilHealthy(1)
   })

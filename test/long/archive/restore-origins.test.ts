@@ -52,7 +52,7 @@ requires('minio').describe('long: the originals and machines of a restore from t
     const { stdout } = await succeeds(
       site.restore(target, ...earlier, '--master-key-file', machine.path('later.key')).ended,
     )
-    for (const text of ['webhook thumbs', 'alert resume', 'revocations are undone', 'master-key rotate'])
+    for (const text of ['webhook thumbs', 'takeover --yes', 'revocations are undone', 'master-key rotate'])
       expect(stdout).to.include(text)
     await target.startAsUnit()
     await target.s3('PUT', '/photos/b-0', contentOf('b-0'))
@@ -61,7 +61,8 @@ requires('minio').describe('long: the originals and machines of a restore from t
     await target.ok('archive get latest photos --name source --into again')
     await expectStored(target, 'again', ['a-0'])
     expect(receiver.requests).to.eql([])
-    await target.ok('webhook resume thumbs')
+    await target.ok(`master-key export ${machine.path('exported.key')}`)
+    expect(await target.ok('takeover --yes')).to.match(/done +alerts[^]*done +archive main[^]*done +webhook thumbs/)
     await until('the event arrives', () => receiver.requests.some(({ body }) => body.includes('b-0')))
   })
 

@@ -243,11 +243,10 @@ needs.describe("long: a team's first year", () => {
     const restore = new Page('archive-restore')
     await site.own.run('sudo systemctl stop holdfast-nbd')
     for (const number of [6, 7]) team.servers.push(await join(number))
-    for (const part of ['alert resume', 'clock confirm --yes', 'deletes resume --yes'])
-      await team.run(restore.command(`holdfast ${part}`))
-    const add = archive.command('archive add --to', { 'https://s3.example': vault.url, '/vault': '/second-vault' })
-    await new Application(team.dialer, 'second-vault', vault.key).createBucket(vault)
-    await team.run([exportKey(archive, vault), add, archive.command('archive run --wait')].join('\n'))
+    // The takeover leaves the deletes, and fails, if a lifecycle rule has objects to delete.
+    expect(await team.run(`${restore.command('holdfast takeover --yes')} || true`)).to.match(/done +archive main/)
+    await team.run(restore.command('holdfast deletes resume --yes'))
+    await team.run(archive.command('archive run --wait'))
     const before = team.chat.messages().length
     await team.run(new Page('alerts').command('alert test'))
     expect(team.chat.messages().length - before).to.be.at.least(team.servers.length)

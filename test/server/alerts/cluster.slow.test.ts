@@ -3,6 +3,7 @@
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
+import { takeOverWith } from '../../../src/replication/takeover/take-over.ts'
 import { alertUrl } from '../../../src/sim/alerts/receiver.ts'
 import { type AlertScript, AlertSite } from '../../../src/sim/alerts/site.ts'
 import type { SimServer } from '../../../src/sim/recovery/server.ts'
@@ -142,6 +143,32 @@ describe('alerts of a cluster', () => {
       await restore(site, site.servers[0]!, ['meta', 'security'])
       await site.withStore(({ admin }) => admin.alerts.remove('ops'))
       await site.expectSilence(minute)
+    }))
+
+  it('lead the status after the loss of the data directory, until the takeover resumes them', () =>
+    run(1, async (site) => {
+      const job = { kind: 'archive', bucket: '', target: 'there', spec: '{}', state: '{}', flows: [] } as const
+      await site.withStore(({ admin }) => admin.jobs.create({ ...job, name: 'main' }))
+      await site.sleep(5000)
+      await restore(site, site.servers[0]!, ['meta', 'security'])
+      const env = {
+        ...site.env(bystander('cli')),
+        crypto: nodeCrypto,
+        openHttp: () => expect.fail('no request is expected'),
+      }
+      await site.withStore(async (store) => {
+        expect((await store.admin.status()).summary).to.match(
+          /^degraded: .* without its alerts, archive: .*holdfast takeover/,
+        )
+        const { steps } = await takeOverWith(store, env)
+        expect(
+          steps.map(({ state, subject }) => `${state} ${subject}`),
+          JSON.stringify(steps),
+        ).to.eql(['done alerts', 'done archive', 'done deletes'])
+        expect((await store.admin.jobs.list()).jobs[0]?.paused).to.equal(false)
+      })
+      expect(await findings(site)).not.to.match(/TAKEOVER_PENDING|DELETES_HELD|ALERTS_MISSING/)
+      expect(await site.expectSilence(2 * minute), 'heartbeats').to.be.above(0)
     }))
 
   it('are not shown to a caller without the key of a server', () =>

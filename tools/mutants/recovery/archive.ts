@@ -6,6 +6,11 @@ const tests = (name: string): Finder => ({ by: 'test', file: `test/archive/${nam
 const pruning = tests('prune/prune')
 const expiry = tests('prune/retention')
 const prune = 'archive/prune/prune.js'
+const takeover = tests('takeover/takeover')
+const owners = tests('takeover/owner')
+const restores = tests('prune/restores')
+const owner = 'replication/archive/owner.js'
+const holds = 'replication/takeover/holds.js'
 const retention = 'core/archive/retention.js'
 
 export const archive: readonly Mutant[] = [
@@ -18,7 +23,7 @@ export const archive: readonly Mutant[] = [
     'archive rule 5: an unreadable point needs no files',
     prune,
     pruning,
-    ['problemOf(list)', 'undefined'],
+    ["problemOf(list, discards === 'first')", 'undefined'],
     ['!known.has(id)', 'false'],
   ),
   mutant('archive rule 5: pruning needs no lease', prune, tests('prune/histories'), [
@@ -53,4 +58,31 @@ export const archive: readonly Mutant[] = [
     tests('run/damaged-points'),
     ['return !isIntact', 'return false'],
   ),
+  mutant('archive rule 5: an unfinished point takes older files along', prune, restores, [
+    'storedMs > finishedMs',
+    'true',
+  ]),
+  mutant('archive rule 6: a restore loses its point', 'archive/restore/restore-notes.js', restores, [
+    'ageMs < validMs',
+    'false',
+  ]),
+  mutant('archive rule 12: a running task ignores a takeover', 'archive/job/runner.js', takeover, [
+    'confirmOwner().then(() => run.save({}))',
+    'run.save({})',
+  ]),
+  mutant('archive rule 12: a running pruning ignores a takeover', 'archive/job/runner.js', takeover, [
+    'confirmOwner().then(confirmJob)',
+    'confirmJob()',
+  ]),
+  mutant('archive rule 12: the restored data is sent again', 'archive/job/runner.js', takeover, [
+    'id === basePoint',
+    'false',
+  ]),
+  mutant('archive rule 12: release 0.5.0 keeps the archive', owner, owners, ['id !== clusterId &&', 'false &&']),
+  mutant('archive rule 12: a locked owner file wins', owner, owners, ['(last ?? oldest)', '(oldest ?? last)']),
+  mutant('archive rule 12: a task outlasts another owner', owner, owners, ['now.takeover !== found.takeover', 'false']),
+  mutant('archive rule 13: later changes are given up', holds, takeover, ['evidence !== undefined', 'false']),
+  mutant('archive rule 13: unknown data is deleted', holds, takeover, ['unknownReplicas > 0', 'false']),
+  mutant('archive rule 13: restored objects expire', holds, takeover, ['bucket !== undefined', 'false']),
+  mutant('archive rule 13: a wrong clock is confirmed', holds, takeover, ['off === undefined', 'true']),
 ]

@@ -1,11 +1,14 @@
 /**
  * `holdfast server --restore --from`: loads a point into an empty machine, and runs its nodes until the chunks are refilled.
  *
- * Invariants: it only reads the store. It replaces no cluster and no used disk. Repeating the command continues it.
+ * Invariants: it changes no file of the archive. It replaces no cluster and no used disk. Repeating the command continues it.
  */
 
+import { randomBytes } from 'node:crypto'
 import { resolve as resolvePath } from 'node:path'
 import { refillPoint } from '../../../archive/restore/refill-point.ts'
+import { keepingPoint, newestPointSafeMs, renewRestoreNote } from '../../../archive/restore/restore-notes.ts'
+import { sourceName } from '../../../archive/restore/source-job.ts'
 import { choosePoint } from '../../../archive/store/choose-point.ts'
 import { openArchive } from '../../../archive/store/open.ts'
 import type { ListedPoint, PointList } from '../../../archive/types.ts'
@@ -35,7 +38,7 @@ import { withOwnClient } from '../own-client.ts'
 import { directoryOf, optional } from '../settings.ts'
 import { becomeOwner } from '../../process/owner.ts'
 import { giveEmptyDisks } from '../systemd/ownership.ts'
-import { loadPoint, type Source, sourceName } from './load.ts'
+import { loadPoint, type Source } from './load.ts'
 import { choiceLines, damageLines, type Outcome, resultText, startCommand } from './text.ts'
 
 /** Runs the meta and storage nodes, without S3 and without jobs, until `signal` aborts. */
@@ -133,6 +136,21 @@ async function finish(start: Start, { state, layout }: CheckedStart, source: Sou
   if (source.refillsNow) await state.update({ restoredPoint: undefined })
 }
 
+/** Keeps the point from the original's pruning during `work`, and for a week if the data is copied later. */
+async function withKeptPoint<T>(source: Source, work: () => Promise<T>): Promise<T> {
+  const { env, archive, point, points, refillsNow, warn } = source
+  let hasWarned = false
+  const onFailure = (cause: string): void => {
+    const advice = 'if the original still runs, run "holdfast archive pause" there until the restore ends'
+    if (!hasWarned) warn(`cannot keep the point from pruning (${cause}): ${advice}`)
+    hasWarned = true
+  }
+  const note = { files: archive.files, pointId: point.id, holder: randomBytes(8).toString('hex'), onFailure }
+  if (!refillsNow) return renewRestoreNote(env, note).then(work)
+  const isNewest = point === points.findLast(({ state }) => state !== 'draft')
+  return keepingPoint(env, { ...note, afterMs: isNewest ? newestPointSafeMs : 0 }, work)
+}
+
 export async function restoreFromArchive(
   start: Start,
   environment: NodeJS.ProcessEnv,
@@ -185,15 +203,18 @@ export async function restoreFromArchive(
       warn,
       signal,
     }
-    if (begun === undefined) await loadPoint(checked, source)
-    const restart = await checkStart({ ...values, byName: { ...values.byName, restore: 'off' } }, environment)
-    const outcome = await refillMachine(restart, source, runNodes, () => ended.abort()).catch((cause: unknown) => {
-      const { code, message } = asStoreError(cause, 'refill the chunks')
-      const ways = `To continue, repeat this command, or run "${startCommand(dir)}", which refills while it serves`
-      throw new StoreError(code, `${stopping.aborted ? 'the restore was stopped' : message}. ${ways}`, { cause })
+    const restored = await withKeptPoint(source, async () => {
+      if (begun === undefined) await loadPoint(checked, source)
+      const restart = await checkStart({ ...values, byName: { ...values.byName, restore: 'off' } }, environment)
+      const outcome = await refillMachine(restart, source, runNodes, () => ended.abort()).catch((cause: unknown) => {
+        const { code, message } = asStoreError(cause, 'refill the chunks')
+        const ways = `To continue, repeat this command, or run "${startCommand(dir)}", which refills while it serves`
+        throw new StoreError(code, `${stopping.aborted ? 'the restore was stopped' : message}. ${ways}`, { cause })
+      })
+      return { restart, outcome }
     })
     reporter.end()
-    await finish(start, restart, source, outcome)
+    await finish(start, restored.restart, source, restored.outcome)
   } finally {
     reporter.end()
     ended.abort()

@@ -9,11 +9,12 @@ import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { bucketsIn } from '../../../archive/image/buckets.ts'
 import { type RestoredPoint, restorePoint } from '../../../archive/restore/restore-point.ts'
+import { newSourceJob } from '../../../archive/restore/source-job.ts'
 import { checkSpace, replicasOn, type Room } from '../../../archive/restore/space.ts'
-import type { Archive, ArchiveEnv, ListedPoint } from '../../../archive/types.ts'
+import type { Archive, ArchiveEnv, ListedPoint, PointList } from '../../../archive/types.ts'
 import type { CertificateAndKey } from '../../../drivers/tls/issue.ts'
 import { addressOf } from '../../../model/address.ts'
-import { type ArchiveAccess, newArchiveJob } from '../../../model/archive/spec.ts'
+import type { ArchiveAccess } from '../../../model/archive/spec.ts'
 import type { Store } from '../../../sdk/api/types.ts'
 import { BackupDisk } from '../../../server/backups/disk.ts'
 import { MachineFiles } from '../../../server/enrollment/files.ts'
@@ -30,15 +31,11 @@ import { addUsers } from '../../../server/start/init.ts'
 import { inEmptyDirectory, newAuthority } from '../setup/init.ts'
 import { type Setup, setupOf } from '../setup/join.ts'
 
-/** The name of the read-only archive from which the cluster refills. */
-export const sourceName = 'source'
-
-export interface Source {
+export interface Source extends PointList {
   readonly env: ArchiveEnv
   readonly access: ArchiveAccess
   readonly archive: Archive
   readonly point: ListedPoint
-  readonly points: readonly ListedPoint[]
   /** False if a later master key has opened the point. */
   readonly isKeyExported: boolean
   readonly refillsNow: boolean
@@ -69,7 +66,7 @@ async function joinRestored(
   restored: RestoredPoint,
   { metaId, needsCoding }: { readonly metaId: string; readonly needsCoding: boolean },
 ): Promise<void> {
-  const { archive, access, point, warn, signal } = source
+  const { archive, warn, signal } = source
   const files = new MachineFiles(enrollmentEnv(setup.layout.settings.dir))
   for (const key of [restored.masterKey, ...archive.masterKeys()]) await files.addMasterKey(key)
   if (restored.authority === undefined) warn('the original did not hold its CA, so clients need the new one')
@@ -77,7 +74,7 @@ async function joinRestored(
   await joinOwnCluster(setup, { authority, metaId }, async (store) => {
     if (!restored.hasAdminKey)
       warn(`added the users ${await addAdministrator(store, setup, authority)}, because the servers need an admin key`)
-    const job = newArchiveJob(sourceName, access, { readOnly: true, restoredPoint: point.id })
+    const job = newSourceJob(source, restored.archives)
     await store.admin.jobs.create(job, { signal })
     if (!source.refillsNow) await store.admin.jobs.change(job, { paused: true }, { signal })
     if (!needsCoding) return

@@ -1,6 +1,7 @@
 /** What a restore from an archive prints. */
 
 import type { MissingData } from '../../../archive/restore/refill-point.ts'
+import { sourceName } from '../../../archive/restore/source-job.ts'
 import { findDamage } from '../../../archive/store/damaged-points.ts'
 import type { Archive, ListedPoint, PointList } from '../../../archive/types.ts'
 import { shellWord } from '../../../base/shell-word.ts'
@@ -9,7 +10,7 @@ import { placeName } from '../../../model/archive/spec.ts'
 import type { JobName } from '../../../model/replication/jobs.ts'
 import { installedDefault } from '../../discovery/candidates.ts'
 import { typedCommand } from '../../process/typed-command.ts'
-import { type Source, sourceName } from './load.ts'
+import type { Source } from './load.ts'
 
 export interface Outcome {
   readonly clusterId: string
@@ -87,7 +88,7 @@ function missingLines({ objects: { count, names } }: MissingData): string[] {
   ]
 }
 
-function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: Outcome): string[] {
+function nextSteps(dir: string, { refillsNow, isKeyExported }: Source): string[] {
   const own = shellWord(dir)
   const steps = [
     ['Check it:', `${typedCommand()} status --dir ${own}`],
@@ -100,21 +101,13 @@ function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: 
       "The master key is the point's, which is older than yours. When the data is back, replace it:",
       `${typedCommand()} master-key rotate NEW-FILE --dir ${own}`,
     ],
-    outcome.suspendedAlerts > 0 && [
-      'Alerts are suspended. Unless this is a trial:',
-      `${typedCommand()} alert resume --dir ${own}`,
+    !isKeyExported && [
+      'Keep the new key outside the cluster:',
+      `${typedCommand()} master-key export FILE --dir ${own}`,
     ],
     [
-      'Locks and expiry count from the time of the point. If the clock of this machine is right:',
-      `${typedCommand()} clock confirm --yes --dir ${own}`,
-    ],
-    [
-      'Deletes are held, so nothing expires, is freed or is erasure-coded. When you have checked the data:',
-      `${typedCommand()} deletes resume --yes --dir ${own}`,
-    ],
-    [
-      'This cluster has no archive of its own. Add one, with another bucket or prefix:',
-      `${typedCommand()} archive add --to URL/BUCKET --dir ${own}`,
+      'Unless this is a trial, stop the original. When you have checked the data, resume the alerts, the archive and all else:',
+      `${typedCommand()} takeover --yes --dir ${own}`,
     ],
   ].filter((step) => step !== false)
   return [
@@ -136,7 +129,8 @@ export function resultText(dir: string, source: Source, outcome: Outcome): strin
     'Later revocations are undone: all keys, users and rights of that time are valid. Revoke a stolen key again.',
     ...(excluded.length === 0 ? [] : [`These buckets were left out, and are empty: ${excluded.join(', ')}`]),
     ...(jobs === '' ? [] : [`These jobs are paused, because their other side may have newer data: ${jobs}`]),
+    'Until the takeover it sends no alerts and makes no points. Nothing expires, is freed or is erasure-coded.',
     '',
-    ...nextSteps(dir, source, outcome),
+    ...nextSteps(dir, source),
   ].join('\n')
 }

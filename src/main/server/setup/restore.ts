@@ -134,7 +134,8 @@ function textOfResult(dir: string, restored: RestoredMachine | undefined, isPaus
     ...(restored === undefined ? ['finished the interrupted restore'] : resultLines(dir, restored)),
     `${isPaused ? 'The server of this machine starts again by itself' : 'Start this machine as before'}. ${others}.`,
     'A machine that lost its data directory needs --join with a new token.',
-    `Deletes are held. When all machines run, "${typedCommand()} deletes status --dir ${shellWord(dir)}" shows what is left to decide.`,
+    'Deletes are held, and the alerts, the address, the archive and other jobs may be suspended.',
+    `Unless this is a trial: when all machines run, "${typedCommand()} takeover --yes --dir ${shellWord(dir)}" resumes them, and names what is left to decide.`,
   ].join('\n')
 }
 

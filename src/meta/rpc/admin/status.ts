@@ -3,6 +3,7 @@
 import { spareVoters } from '../../../core/machines/quorum.ts'
 import { showMetaMargin } from '../../../model/disks/tolerance.ts'
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import { historyVersion } from '../../../model/history/mark.ts'
 import { shortList } from '../../../model/short-list.ts'
 import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -16,6 +17,7 @@ import { masterKeyNotices } from '../../enrollment/calls.ts'
 import type { Handover } from '../../handover/handover.ts'
 import type { JobsStatus } from '../../jobs/control.ts'
 import { lagEntry } from '../../jobs/report.ts'
+import { takeoverFinding } from '../../recovery/takeover-finding.ts'
 import type { MetaMachine } from '../../state/machine.ts'
 import { quorumLacksSpace } from '../../raft/free-space.ts'
 import type { ClusterSecurity } from '../../security/cluster-security.ts'
@@ -71,12 +73,29 @@ export function composeStatus(
   sources: StatusSources,
   control: ControlPart & { readonly jobs?: JobsStatus },
 ): holdfast.v1.StatusReply.$Properties {
-  const status = composeParts(sources, control)
+  const status = withTakeover(composeParts(sources, control), takeoverFinding(sources))
   const codes = status.codes ?? []
   const found = sources.control.current?.tasks.findings([...codes, ...(status.notices ?? [])]) ?? []
   if (found[0] === undefined) return status
   const degraded = status.verdict === 'healthy' && { verdict: 'degraded', summary: `degraded: ${found[0].summary}` }
   return { ...status, ...degraded, codes: [...codes, ...found] }
+}
+
+/** The finding leads, because it may be the only sign that failures send no message. Only a risk to data keeps its summary. */
+function withTakeover(
+  status: holdfast.v1.StatusReply.$Properties,
+  finding: HealthFinding | undefined,
+): holdfast.v1.StatusReply.$Properties {
+  if (finding === undefined) return status
+  const verdict = worst(status.verdict ?? 'healthy', 'degraded')
+  return {
+    ...status,
+    verdict,
+    ...(verdict === 'degraded' && { summary: `${verdict}: ${finding.summary}` }),
+    codes: [finding, ...(status.codes ?? [])],
+    // Its advice would send all data again.
+    notices: status.notices?.filter(({ code }) => code !== 'ARCHIVE_MISSING') ?? [],
+  }
 }
 
 function composeParts(
@@ -276,7 +295,11 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
   const versions = [...raft.peers, ...storageVersions(control.current)].map((node) => node.versionMax)
   const possible = Math.min(newestVersion, ...versions)
   if (possible > cluster.version) {
-    const summary = `every node supports version ${possible}, but ${cluster.version} is active: "holdfast upgrade" raises it`
+    const risk =
+      cluster.version < historyVersion
+        ? '. Until then, a reverted system disk can go unnoticed, and newer data is then deleted'
+        : ''
+    const summary = `every node supports version ${possible}, but ${cluster.version} is active: "holdfast upgrade" raises it${risk}`
     codes.push({ code: 'VERSION_BEHIND', severity: 'warning', summary })
   }
   return codes

@@ -46,7 +46,7 @@ async function incompleteOf({ store, signal }: Operator, job: Job): Promise<Affe
   return objects
 }
 
-async function remove({ store, signal }: Operator, job: Job): ReturnType<Archives['remove']> {
+export async function removeArchive({ store, signal }: Operator, job: Job): ReturnType<Archives['remove']> {
   const { jobs } = await store.admin.jobs.list({ signal })
   const sourceOf = ({ spec }: Job): unknown => (parsedObject(spec) as { archive?: string } | undefined)?.archive
   const reader = jobs.find((one) => one.kind === 'archive-get' && !one.paused && sourceOf(one) === job.name)
@@ -107,6 +107,16 @@ export function createArchives(store: Store, loadEnv: () => Promise<S3Env>): Arc
         `archive ${quote(job.name)} has no point yet: run "holdfast archive run --wait"`,
       )
     }),
+    prune: (options) =>
+      onJob(async (operator, job) => {
+        requireWritable(job)
+        const discards = options?.unfinished === true
+        if (!discards && archiveStateOf(job).newest === undefined) {
+          const advice = 'add --unfinished to give up what the first one has sent'
+          throw new StoreError('CONDITION_FAILED', `archive ${quote(job.name)} has no point yet: ${advice}`)
+        }
+        return (await requestTask(operator, job, 'prune', discards)) ? statusOf(operator, job) : null
+      })(options),
     status: async (options) =>
       options?.name === undefined
         ? [...((await store.admin.status(options)).archives ?? [])]
@@ -115,6 +125,6 @@ export function createArchives(store: Store, loadEnv: () => Promise<S3Env>): Arc
     incomplete: onJob(incompleteOf),
     pause: setPaused(true),
     resume: setPaused(false),
-    remove: onJob(remove),
+    remove: onJob(removeArchive),
   }
 }

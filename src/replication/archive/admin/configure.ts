@@ -17,6 +17,8 @@ import { checkBucketName, quote, volumesBucket } from '../../../model/names.ts'
 import { checkedCount } from '../../../model/replication/check-jobs.ts'
 import { archiveVersion, type Job } from '../../../model/replication/jobs.ts'
 import { parseS3Url } from '../../../model/replication/s3-address.ts'
+import type { ArchiveFiles } from '../../../ports/archive/files.ts'
+import type { ClusterStatus } from '../../../sdk/api/admin-types.ts'
 import { createPairedJob } from '../../jobs/create.ts'
 import { S3Connection } from '../../s3/connection.ts'
 import { s3ArchiveFiles } from '../files.ts'
@@ -74,10 +76,24 @@ async function warnOfUnknownBuckets(
   for (const name of excluded) if (!known.has(name)) onWarning?.(`the excluded bucket ${name} does not exist`)
 }
 
-async function testStore(
+export async function withFiles<T>(
+  { env, signal }: Operator,
+  { place, credentials }: ArchiveAccess,
+  use: (files: ArchiveFiles) => Promise<T>,
+): Promise<T> {
+  const connection = new S3Connection(env, { ...place, credentials, attempts })
+  try {
+    return await use(s3ArchiveFiles(connection, place.bucket, place.prefix, signal))
+  } finally {
+    connection.close()
+  }
+}
+
+export async function testStore(
   { store, env, signal, onWarning }: Operator,
   { place, credentials }: ArchiveAccess,
   { readOnly, lockMs }: Pick<ArchiveSpec, 'readOnly' | 'lockMs'>,
+  claim: 'if free' | 'take over' = 'if free',
 ): Promise<void> {
   if (!credentials?.accessKeyId || !credentials.secretAccessKey)
     invalid("the store's key is incomplete: give its id and its secret")
@@ -90,7 +106,8 @@ async function testStore(
       throw new StoreError('NOT_FOUND', `${placeName(place)} holds no point: check the bucket and the prefix`)
     }
     const { clusterId } = await store.admin.status({ signal })
-    const { warnings } = await probeStore(connection, { bucket, prefix, clusterId, lockMs }, signal)
+    const takesOver = claim === 'take over'
+    const { warnings } = await probeStore(connection, { bucket, prefix, clusterId, lockMs, takesOver }, signal)
     // A gateway can have any name. But then the file that the test has just written is in this cluster.
     const here = await store.head(bucket, prefix + ownerFileName(clusterId), { signal }).catch(() => undefined)
     if (here !== undefined) invalid(`${placeName(place)} is in this cluster: use a store that outlives it`)
@@ -111,13 +128,18 @@ async function checkCluster({ store, signal }: Operator, name: string, { place, 
     const exists = `archive ${quote(other.name)} already exists at ${other.target}`
     if (other.name === name)
       throw new StoreError('ALREADY_EXISTS', `${exists}: use "holdfast archive set", or give another --name`)
-    if (own === `${other.target}/`) throw new StoreError('ALREADY_EXISTS', `${exists}: give another bucket or prefix`)
+    if (own !== `${other.target}/`) continue
+    const orElse = other.readOnly ? ', or run "holdfast takeover" if this cluster replaces its writer' : ''
+    throw new StoreError('ALREADY_EXISTS', `${exists}: give another bucket or prefix${orElse}`)
   }
   // A caller without the rights must not mark the store as this cluster's.
   await store.admin.jobs.secret(archiveJobName(name), { signal }).catch((error: unknown) => {
     if (asStoreError(error, 'add the archive').code !== 'NOT_FOUND') throw error
   })
-  if (readOnly === true) return
+  if (readOnly !== true) requireExportedKey({ notices })
+}
+
+export function requireExportedKey({ notices }: Pick<ClusterStatus, 'notices'>): void {
   if (notices.some(({ code }) => code === 'MASTER_KEY_NOT_EXPORTED')) {
     const advice = 'run "holdfast master-key export FILE" first, and keep the file outside the cluster'
     throw new StoreError(

@@ -59,12 +59,17 @@ export async function awaitTask(
   }
 }
 
-/** Resolves to undefined without `wait`. */
-export async function requestTask(operator: Operator, job: Job, task: ArchiveTask): Promise<ArchiveState | undefined> {
+/** Resolves to undefined without `wait`. With `discards`, pruning also gives up the unfinished point. */
+export async function requestTask(
+  operator: Operator,
+  job: Job,
+  task: ArchiveTask,
+  discards = false,
+): Promise<ArchiveState | undefined> {
   requireActive(job)
-  const { requests } = await changeSpec(operator, job, (spec) => ({
-    ...spec,
-    requests: { ...spec.requests, [task]: (spec.requests[task] ?? 0) + 1 },
-  }))
+  const { requests } = await changeSpec(operator, job, (spec) => {
+    const request = (spec.requests[task] ?? 0) + 1
+    return { ...spec, requests: { ...spec.requests, [task]: request }, ...(discards && { discardRequest: request }) }
+  })
   return operator.wait === true ? awaitTask(operator, job, task, requests[task] ?? 0) : undefined
 }

@@ -22,6 +22,11 @@ export interface ArchiveRunOptions extends ArchiveOptions {
   readonly onProgress?: ((progress: WorkProgress) => void) | undefined
 }
 
+export interface ArchivePruneOptions extends ArchiveRunOptions {
+  /** Also gives up the point in progress, and frees what it has sent at once. The next point sends that again. */
+  readonly unfinished?: boolean | undefined
+}
+
 export interface NewArchive extends ArchiveAccess, Partial<ArchiveSettings> {
   /** Attaches the archive of another cluster, whose master key this cluster must have. */
   readonly readOnly?: boolean
@@ -49,6 +54,7 @@ export interface Archives {
   /** The point may be partial. */
   run(options?: ArchiveRunOptions): Promise<ArchivePoint | null>
   rehearse(options?: ArchiveRunOptions): Promise<Rehearsal | null>
+  prune(options?: ArchivePruneOptions): Promise<ArchiveStatus | null>
   /** Without a name, of all archives. */
   status(options?: ArchiveOptions): Promise<ArchiveStatus[]>
   /** As the archiver last listed them, which it does after each change and every hour. At most the newest 10,000. */

@@ -181,6 +181,7 @@ describe('meta service, version 2', () => {
       kit.peerVersions.m3 = 2
       kit.control.versions.pop()
       expect((await kit.call(meta.status, {})).codes.map(({ code }) => code)).to.deep.equal(['VERSION_BEHIND'])
+      expect((await kit.call(meta.status, {})).codes[0]?.summary).to.include('newer data is then deleted')
       expect((await kit.call(meta.status, {})).verdict).to.equal('healthy')
       expect(await kit.call(meta.raiseVersion, { version: 0 })).to.include({ version: 2, possible: 2 })
       expect(await kit.call(meta.raiseVersion, { version: 1 })).to.include({ version: 2 })

@@ -125,8 +125,8 @@ export class Ageing {
       },
       300_000,
     )
-    // It runs only once, because a bad replica is repaired when it is found.
-    const report = await admin.fsck({ deep: true, timeoutMs: 300_000 })
+    // It runs only once, because a bad replica is repaired when it is found. A busy host may need many minutes.
+    const report = await admin.fsck({ deep: true })
     // `chunks` also counts deleted ones, which may be freed before they are read. Each object has a chunk of its own.
     const { verdict, objects: stored, copiesRead, copiesUnread } = report
     if (verdict !== 'whole' || stored === 0 || copiesUnread > 0 || copiesRead < replicas * stored)

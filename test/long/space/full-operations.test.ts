@@ -35,19 +35,25 @@ for (const scheme of ['replicas', '4+2']) {
         await crash(c, 's3')
         await c.store.admin.nodes.remove('s3', { force: true })
         await c.sleep(20_000)
+        await c.put('meanwhile', 4)
+        expect((await c.store.admin.status()).verdict).not.to.equal('healthy')
         c.addNode('z1', 'd')
-        await c.ready()
       }),
     )
 
     it(
-      'refuses a drain that does not fit, and says how much would',
+      'refuses a drain that does not fit with the bytes that would, and finishes it on larger disks',
       onFilled(async (c) => {
-        c.addNode('z1', 'd')
+        const { nodes } = c.store.admin
+        const { devices } = c.addNode('z1', 'd')
         await c.ready()
-        const { done, impact } = await c.store.admin.nodes.drain('s3')
+        const { done, impact } = await nodes.drain('s3')
         expect(done).to.equal(false)
         expect(impact.moveBytes).to.be.above(impact.roomBytes)
+        // A drain leaves at least this much to the puts.
+        for (const device of devices) device.capacityBytes += 32 * 2 ** 20
+        await c.until('the drain begins', async () => (await nodes.drain('s3')).done, 20_000, 2000)
+        await c.until('the drain ends', async () => (await nodes.impact('s3')).chunks === 0, 60_000, 1000)
       }),
     )
   })

@@ -64,6 +64,12 @@ export const erasureRepair: readonly Mutant[] = [
     { by: 'test', file: 'test/long/space/full-operations.test.js' },
     ['!this.#restoresProtection(facts)', 'true'],
   ),
+  mutant(
+    'repair fills two machines while the third awaits its replacement',
+    'meta/control/repair/plan.js',
+    { by: 'test', file: 'test/long/space/full-operations.test.js' },
+    ["record.mode === 'decommissioned'", 'false'],
+  ),
   mutant('erasure repair: a stripe without a spare member waits its turn', redundancy, test('rebuild'), [
     'spare <= 0',
     'false',

@@ -70,3 +70,16 @@ export function wouldDoubleUp(
   const away = topology.returnable(replicas).filter((disk) => !hasReplica(topology.nodeOf(disk)?.machine))
   return counted.length + away.length >= wanted
 }
+
+/**
+ * True if a removed machine has left too few for the chunk's replicas. A further one would share a machine, and move again
+ * when a replacement joins. The chunk no longer lists the replica that it lost.
+ */
+export function awaitsReplacement(topology: Topology, need: RepairClass, counted: readonly CountedCopy[]): boolean {
+  if (need !== 'degraded' || topology.live.count.machine < 2 || counted.some(({ leaving }) => leaving)) return false
+  const hasReplica = (machine: string): boolean => counted.some((copy) => copy.machine === machine)
+  if (!topology.live.nodes.every(({ machine }) => hasReplica(machine))) return false
+  return [...topology.nodes.values()].some(
+    ({ record, machine }) => record.mode === 'decommissioned' && !hasReplica(machine),
+  )
+}

@@ -23,7 +23,7 @@ import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { ParkReason, RepairClass } from '../../../model/states.ts'
 import type { ChunkFacts, StripeFacts } from './chunk-facts.ts'
 import type { RepairBudget } from './budget.ts'
-import { type Plan, type PlannerParts, replacedDisk, wouldDoubleUp } from './plan.ts'
+import { awaitsReplacement, type Plan, type PlannerParts, replacedDisk, wouldDoubleUp } from './plan.ts'
 import { takesTemporary } from './stripes/targets.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type Redundancy, redundancyOf } from './redundancy.ts'
@@ -293,7 +293,7 @@ export class Planner {
     if (moving !== undefined)
       exclude.push(...[...topology.disks.keys()].filter((disk) => !this.#parts.takesMoved(disk)))
     if (isMove) exclude.push(...this.#keptForPuts(), ...this.#confining(counted, staying, wanted))
-    if (wouldDoubleUp(topology, item.class, item.facts, counted))
+    if (wouldDoubleUp(topology, item.class, item.facts, counted) || awaitsReplacement(topology, item.class, counted))
       exclude.push(...[...topology.disks.keys()].filter((disk) => !takesTemporary(topology, disk)))
     let deleting = false
     let returns = false

@@ -92,8 +92,11 @@ describe('a takeover', () => {
       await clusters.makePoint()
       await clusters.restore(await clusters.makePoint())
       const { intercept } = s3
-      s3.intercept = (request) =>
-        request.query.get('prefix') === 'packs/' ? { kind: 'slow', delayMs: 5000 } : intercept(request)
+      s3.intercept = (request) => {
+        // A point of the new owner would stop the pass too.
+        if (request.method === 'PUT' && request.key.startsWith('points/')) return { kind: 'slow', delayMs: 20_000 }
+        return request.query.get('prefix') === 'packs/' ? { kind: 'slow', delayMs: 5000 } : intercept(request)
+      }
       clusters.originalsArchiver.start()
       const refused = failureOf(clusters.archivesOf(original).prune({ wait: true }))
       await clusters.sleep(2000)

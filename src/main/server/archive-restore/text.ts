@@ -129,7 +129,7 @@ export function resultText(dir: string, source: Source, outcome: Outcome): strin
     'Later revocations are undone: all keys, users and rights of that time are valid. Revoke a stolen key again.',
     ...(excluded.length === 0 ? [] : [`These buckets were left out, and are empty: ${excluded.join(', ')}`]),
     ...(jobs === '' ? [] : [`These jobs are paused, because their other side may have newer data: ${jobs}`]),
-    'Until the takeover it sends no alerts and makes no points. Nothing expires, is freed or is erasure-coded.',
+    'Until the takeover it sends no alerts and makes no points, and nothing expires.',
     '',
     ...nextSteps(dir, source),
   ].join('\n')

@@ -38,6 +38,7 @@ import {
   locationOfNode,
   type NodeView,
   shownReplicaState,
+  takeRecord,
 } from './views.ts'
 import { limitedCopies } from '../../../model/disks/replica-limit.ts'
 import { logScatter } from '../placement/scatter.ts'
@@ -473,7 +474,7 @@ export class Topology {
     if (view === undefined) {
       view = diskView(number, record)
       this.disks.set(number, view)
-    } else view.record = record
+    } else takeRecord(view, record, this.#context.nowMs())
     this.#expected.delete(record.id)
     if (record.reconciled) view.unlisted = false
     this.#live = undefined

@@ -43,6 +43,8 @@ export interface DiskView {
   comingBytes: number
   /** Set after NO_SPACE: nothing is placed here until then. */
   refusedUntilMs: number
+  /** When this leader saw its drain begin. Monotonic. */
+  drainedMs?: number
   chunks: number
   /** The part of `usedBytes` that is chunk data. */
   liveBytes: number
@@ -150,6 +152,11 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     weight: 0,
     takesMoves: false,
   }
+}
+
+export function takeRecord(view: DiskView, record: DiskRecord, nowMs: number): void {
+  if (view.record.drain === undefined && record.drain !== undefined) view.drainedMs = nowMs
+  view.record = record
 }
 
 /** A suspect disk gets no new replicas and is read last, but its replicas are valid. */

@@ -17,6 +17,8 @@ import { noReplicaLimit } from '../../../model/disks/replica-limit.ts'
 
 /** A down node is expected back for this long, which covers a reboot. */
 const returnMs = 5 * 60_000
+/** The drain of a replaced disk begins first, so its successor is expected for this long. */
+const successorMs = 60_000
 /** Retry delay while nodes are expected back. */
 const againMs = 300
 /** ../status/space-report.ts replaces this text when it knows a more exact cause. */
@@ -93,6 +95,7 @@ export function hasRoom(topology: Topology, disk: DiskView, node: NodeView): boo
 
 /** True if the disk should be writable soon: its node went down recently, is opening it, or has yet to report to this leader. */
 function isExpected(disk: DiskView, { health, turnedMs, record }: NodeView, nowMs: number): boolean {
+  if (disk.record.drain === 'full' && nowMs - (disk.drainedMs ?? Number.NEGATIVE_INFINITY) < successorMs) return true
   if (nowMs - turnedMs >= returnMs || (record.mode !== 'active' && !record.stopped)) return false
   if (health === 'up' && disk.record.live && !disk.absent) return !disk.heard && disk.record.state === 'ok'
   return (
@@ -172,7 +175,7 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
   for (const disk of disks.values()) {
     const node = nodes.get(disk.record.node)
     if (node?.health !== 'up' || disk.absent) continue
-    if (node.record.mode !== 'active') inactive++
+    if (node.record.mode !== 'active' || disk.record.drain !== undefined) inactive++
     else if (disk.record.live && disk.record.state !== 'read-only') {
       const message = `place a chunk: every disk that is up is full${obstacleOf(disks.values())}; ${fullAdvice}`
       return new StoreError('NO_SPACE', message)

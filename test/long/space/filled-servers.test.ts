@@ -1,5 +1,6 @@
 /** Three default servers with two small disks each, filled to what `status` offers. The tests run in order. */
 
+import { writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import type { ClusterStatus } from '../../../src/main/index.ts'
 import { ArchiveSite } from '../../support/archive/site.ts'
@@ -187,7 +188,10 @@ for (const scheme of ['4+2', undefined]) {
       await succeeds(site.restore(x, ...own, '--refill', 'later').ended)
       await x.start(own)
       await untilStatus(x, 'one machine is too small', says('cannot finish'))
-      for (const one of others) await one.start([...(await withDisks(one)), ...x.joinFlags()])
+      for (const one of others) {
+        writeFileSync(machine.path('token'), await x.ok('token create'))
+        await one.start([...(await withDisks(one)), ...x.joinFlags(machine.path('token'))])
+      }
       if (scheme !== undefined) {
         await untilStatus(x, 'it names the hold', says('fits only with erasure coding'))
         await x.ok('deletes resume --yes')

@@ -416,7 +416,7 @@ export const healthCodes = {
   ...archiveCodes,
   CLOCK_UNCONFIRMED: {
     meaning:
-      'A clock has jumped, or a cluster on one machine was stopped for more than 5 minutes, and neither a second machine nor the time service confirms the new time. Nothing expires and no lock ends by that time. It is only a notice while all clocks agree with cluster time.',
+      'A clock has jumped, or a cluster on one machine was stopped for more than 5 minutes, and no second machine confirms the new time. Nothing expires and no lock ends by that time. It is only a notice while all clocks agree with cluster time.',
     check: '`holdfast clock status` shows cluster time, confirmed time and the clock of each node.',
     act: 'Set the wrong clock. If the clocks are right, run `holdfast clock confirm --yes`, or `holdfast clock correct` if cluster time is ahead of them.',
     verify: 'The code clears.',

@@ -28,8 +28,6 @@ export interface Env extends WithTasks {
   readonly security?: NodeSecurity | undefined
   /** Present only in a gateway that shares a machine with storage nodes. */
   readonly localDisks?: LocalDisks | undefined
-  /** The kernel's time, to a second, if a time service keeps it. Never rejects. Present only in a meta node. */
-  readonly synchronizedMs?: (() => Promise<number | undefined>) | undefined
   /** Present only when traces are recorded. */
   readonly tracer?: Tracer | undefined
 }

@@ -90,7 +90,6 @@ export const lifecycle: readonly Mutant[] = [
     ['agrees(wallMs, nowMs) ? wallMs : nowMs', 'wallMs'],
     ['const heldAtMs = isHeld', 'const heldAtMs = false'],
   ),
-  mutant('time: a time server confirms any gap', 'core/time/decide.js', clocks, ['gapMs <= outageMaxMs', 'true']),
   mutant('sites: expiry does not wait for the copy', 'core/meta/replica/expiry-guard.js', sites('cut-sites'), [
     'if (pairing === undefined)',
     'if (true)',

@@ -14,9 +14,6 @@ export const followAfterMs = 60_000
 /** A delayed message looks like a clock that is behind, until the next one arrives. */
 export const behindAfterMs = 2000
 
-/** The longest gap that a time service confirms. It limits the harm of a wrong time server. */
-const outageMaxMs = 7 * 86_400_000
-
 export interface Times {
   readonly nowMs: number
   /** At most `nowMs`. */
@@ -66,14 +63,6 @@ export function decide(times: Times, readings: readonly Reading[], differedMs: n
     isDisputed: mayBeBehind({ ...times, nowMs }, readings) || (times.isDisputed && !isConfirmed),
     isResuming: times.isResuming && !follows,
   }
-}
-
-/** True if only the length of an outage is unconfirmed, so that a time service may confirm it. */
-export function awaitsTimeService({ nowMs, confirmedMs, isDisputed }: Times, readings: readonly Reading[]): boolean {
-  const gapMs = nowMs - confirmedMs
-  return (
-    !isDisputed && gapMs > skewMaxMs && gapMs <= outageMaxMs && readings.every(({ timeMs }) => agrees(timeMs, nowMs))
-  )
 }
 
 /** The earliest time that may be the true one: a clock that is behind counts unless a majority outvotes it. */

@@ -9,7 +9,6 @@ import { dirname, resolve } from 'node:path'
 import { smallLimitsVariable } from '../../config/environment.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import { filesystemId, hostName, machineId } from '../../drivers/system/machine-id.ts'
-import { synchronizedMs } from '../../drivers/system/time-service.ts'
 import { logInBackground } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { readLastAlive, removeLastAlive } from '../../meta/common/last-alive.ts'
@@ -48,7 +47,7 @@ export async function runMetaNode(
   const host = { name: hostName(), id: machineId() }
   const filesystem = filesystemId(host.id, await deviceOf(resolve(config.dataDir)))
   const limits = process.env[smallLimitsVariable] === 'on' ? smallRaftLimits : {}
-  const node = createMetaNode({ ...env, synchronizedMs }, stores, { ...config, host, filesystem }, limits)
+  const node = createMetaNode(env, stores, { ...config, host, filesystem }, limits)
   const diedMs = await readLastAlive(stores.files)
   env.metrics.onScrape(() => node.samples())
   const ports = await listenNode(

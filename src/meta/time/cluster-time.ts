@@ -18,7 +18,7 @@ const estimateMs = 100
 export class ClusterTime {
   /** Its wall clock is cluster time. */
   readonly clock: Clock
-  readonly #env: Pick<Env, 'clock' | 'log' | 'tasks' | 'synchronizedMs'>
+  readonly #env: Pick<Env, 'clock' | 'log' | 'tasks'>
   readonly #parts: TimeParts
   /** Set from the start of a term. `#decided` follows after the first check. */
   #leading: TermTime | undefined
@@ -28,7 +28,7 @@ export class ClusterTime {
   #estimate = { timeMs: 0, atMs: Number.NEGATIVE_INFINITY }
   #waiting: { readonly done: Promise<void>; readonly wake: () => void } | undefined
 
-  constructor(env: Pick<Env, 'clock' | 'log' | 'tasks' | 'synchronizedMs'>, parts: TimeParts) {
+  constructor(env: Pick<Env, 'clock' | 'log' | 'tasks'>, parts: TimeParts) {
     this.#env = env
     this.#parts = parts
     this.clock = clusterClock(env.clock, {

@@ -10,7 +10,6 @@ import { holdStepMs } from '../../core/meta/time/hold.ts'
 import { type TimeRecord, timeVersion } from '../../core/meta/time/schema.ts'
 import { agreedMs, agrees, type Reading, skewMaxMs } from '../../core/time/agreement.ts'
 import {
-  awaitsTimeService,
   behindAfterMs,
   decide,
   earliestMs,
@@ -29,8 +28,6 @@ import { shortenedTo, withPeriod } from '../../core/time/backdating.ts'
 
 /** An idle leader commits the time at this interval, so that its successor finds a gap well below `gapMaxMs`. */
 const idleStepMs = 120_000
-/** How often the time service is asked while it could end a hold. */
-const askMs = 30_000
 
 export interface TimeParts {
   readonly machine: Pick<MetaMachine, 'applied' | 'cluster' | 'points'>
@@ -49,7 +46,7 @@ export class TermTime {
   /** True while the entry that sets committed time back is in flight. Later entries must carry the earlier time. */
   isSettingBack = false
   readonly #term: number
-  readonly #env: Pick<Env, 'clock' | 'log' | 'synchronizedMs'>
+  readonly #env: Pick<Env, 'clock' | 'log'>
   readonly #parts: TimeParts
   readonly #mutex = new Mutex()
   /** The last decision, and its monotonic time. */
@@ -59,11 +56,8 @@ export class TermTime {
   #behindSinceMs: number | undefined = Number.NEGATIVE_INFINITY
   /** The last date before the local clock was seen far ahead, if that happened since the last check. Otherwise 0. */
   #noticedMs = 0
-  /** The last answer of the time service, and the monotonic time of the next question. */
-  #synchronized: { readonly timeMs: number; readonly atMs: number } | undefined
-  #askAtMs = 0
 
-  constructor(term: number, env: Pick<Env, 'clock' | 'log' | 'synchronizedMs'>, parts: TimeParts) {
+  constructor(term: number, env: Pick<Env, 'clock' | 'log'>, parts: TimeParts) {
     this.#term = term
     this.#env = env
     this.#parts = parts
@@ -89,30 +83,8 @@ export class TermTime {
       this.#differsSinceMs = differs ? (this.#differsSinceMs ?? atMs) : undefined
       const differedMs = atMs - (this.#differsSinceMs ?? atMs)
       // Without a replicated hold, following an unconfirmed jump would end locks.
-      const next = decide(
-        times,
-        readings,
-        this.#version < timeVersion ? Math.min(differedMs, behindAfterMs) : differedMs,
-      )
-      const isConfirmed = awaitsTimeService(next, readings) && this.#timeServiceShows(next.nowMs, atMs)
-      return isConfirmed ? { ...next, confirmedMs: next.nowMs } : next
+      return decide(times, readings, this.#version < timeVersion ? Math.min(differedMs, behindAfterMs) : differedMs)
     })
-  }
-
-  /** Asks in the background, and uses each answer once. */
-  #timeServiceShows(nowMs: number, atMs: number): boolean {
-    const { clock, synchronizedMs } = this.#env
-    const answer = this.#synchronized
-    this.#synchronized = undefined
-    if (answer !== undefined && agrees(answer.timeMs + atMs - answer.atMs, nowMs)) return true
-    if (synchronizedMs === undefined || atMs < this.#askAtMs) return false
-    this.#askAtMs = Number.POSITIVE_INFINITY
-    const answered = (timeMs: number | undefined): void => {
-      this.#synchronized = timeMs === undefined ? undefined : { timeMs, atMs: clock.monotonicMs() }
-      this.#askAtMs = clock.monotonicMs() + askMs
-    }
-    synchronizedMs().then(answered, () => answered(undefined))
-    return false
   }
 
   /** Takes the time of the clocks on the operator's word. Only `confirm` can make anything expire. */

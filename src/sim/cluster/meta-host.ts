@@ -36,8 +36,6 @@ export class MetaHost implements Victim {
   readonly devices: readonly SimDevice[]
   readonly kv: SimKvDisk
   node: MetaNode | undefined
-  /** The machine's time service, from the next start on. */
-  synchronizedMs: (() => Promise<number | undefined>) | undefined
   /** The node refused to start or was removed. Only another node can replace it. */
   gone = false
   /** The node was or is being removed. It may exit as soon as it learns that. */
@@ -81,12 +79,7 @@ export class MetaHost implements Victim {
     const { host } = this
     host.alive = true
     const env = this.#context.env(host, () => this.device.faulted || this.#damaged || this.removed)
-    const node = createMetaNode(
-      { ...env, synchronizedMs: this.synchronizedMs },
-      this.stores(env.entropy),
-      this.#config,
-      this.#limits,
-    )
+    const node = createMetaNode(env, this.stores(env.entropy), this.#config, this.#limits)
     this.node = node
     this.#fresh = true
     this.#installed = false

@@ -145,39 +145,6 @@ describe('a jump of all clocks', () => {
     })
   }
 
-  /** Restarts one machine with a clock that is `offsetMs` later. `service` gives the answer of its time service. */
-  async function powerCut(offsetMs: number, service: () => number | undefined): Promise<void> {
-    await start(1, { machine: 'only' })
-    for (const meta of cluster.metas) meta.synchronizedMs = async () => service()
-    await setAllClocks(offsetMs, true)
-  }
-
-  it('needs no operator after a power cut of one machine, once its time service has the time', async () => {
-    let isSynchronized = false
-    await powerCut(dayMs, () => (isSynchronized ? trueMs() + dayMs : undefined))
-    expect(await findings()).to.deep.equal(['notice CLOCK_UNCONFIRMED'])
-    isSynchronized = true
-    await cluster.pass(35_000)
-    expect(await findings()).to.deep.equal([])
-  })
-
-  it('stays unconfirmed if the time service shows another time', async () => {
-    await powerCut(dayMs, trueMs)
-    expect(await findings()).to.deep.equal(['notice CLOCK_UNCONFIRMED'])
-  })
-
-  it('ends no lock by a time server that is a year ahead', async () => {
-    await powerCut(yearMs, () => trueMs() + yearMs)
-    expect(await survivors()).to.deep.equal(['fresh', 'locked'])
-  })
-
-  it('is not confirmed by the time service if it came while the machine ran', async () => {
-    await powerCut(0, () => trueMs() + dayMs)
-    await setAllClocks(dayMs)
-    await cluster.pass(100_000)
-    expect(await findings()).to.deep.equal(['notice CLOCK_UNCONFIRMED'])
-  })
-
   it('needs no operator after the reboot of one idle machine', async () => {
     await start(1, { machine: 'only' })
     await cluster.pass(200_000)

@@ -1,4 +1,4 @@
-/** The machines of an ageing run. Each has one data disk, which is a small tmpfs. */
+/** The machines of an ageing run. Each data disk is a small tmpfs. */
 
 import { execFileSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
@@ -36,6 +36,8 @@ const smallLimits = {
 export interface Shape {
   readonly machines: number
   readonly single: boolean
+  /** Each machine has a second disk, so that three of them hold stripes of 4+2. */
+  readonly stripes: boolean
   readonly sizes: Sizes
 }
 
@@ -63,20 +65,31 @@ export class Cluster {
     return this.machines.filter((machine) => this.#running.has(machine))
   }
 
+  disksOf({ disk }: TestMachine): string[] {
+    return this.shape.stripes ? [disk, `${disk}-2`] : [disk]
+  }
+
+  get disks(): string[] {
+    return this.machines.flatMap((machine) => this.disksOf(machine))
+  }
+
   /** Call `close` also if this fails. */
   async create(): Promise<void> {
     this.#port = await freePort()
     for (const name of ['a', 'b', 'c'].slice(0, this.shape.machines)) this.machines.push(this.add(name))
     const [first, ...others] = this.machines as [TestMachine, ...TestMachine[]]
-    for (const { disk } of this.machines) {
+    for (const disk of this.disks) {
       mkdirSync(disk, { recursive: true })
       execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${this.shape.sizes.diskMiB}m,mode=755`, 'tmpfs', disk])
     }
-    const flags = ['--backup-interval', `${this.shape.sizes.intervalSeconds}s`]
+    const interval = ['--backup-interval', `${this.shape.sizes.intervalSeconds}s`]
+    const flagsOf = (machine: TestMachine): string[] => ['--disk', ...this.disksOf(machine), ...interval]
     const single = this.shape.single ? ['--single'] : []
     // No machine can join one that was created with --single.
-    await this.start(first, ['--init', ...flags, ...(others.length === 0 ? single : [])])
-    await Promise.all(others.map((machine) => this.start(machine, [...first.joinFlags(), ...flags, ...single])))
+    await this.start(first, ['--init', ...flagsOf(first), ...(others.length === 0 ? single : [])])
+    await Promise.all(
+      others.map((machine) => this.start(machine, [...first.joinFlags(), ...flagsOf(machine), ...single])),
+    )
     await first.untilHealthy(this.machines.length)
     this.store = await connect({ dir: first.dir, meta: this.machines.map(({ host, port }) => `${host}:${port}`) })
   }
@@ -160,7 +173,7 @@ export class Cluster {
   async close(keepsDisks: boolean): Promise<void> {
     this.#running.clear()
     await Promise.all(this.#all.map((machine) => machine.stop()))
-    for (const { disk } of this.machines) {
+    for (const disk of this.disks) {
       if (keepsDisks) cpSync(disk, `${disk}-copy`, { recursive: true })
       execFileSync('umount', ['--lazy', disk])
     }

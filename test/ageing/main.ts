@@ -14,8 +14,8 @@ import { ageingNeeds, namespaceFlags } from './namespace.ts'
 import { Ageing, type Settings } from './run.ts'
 import { Tally } from './tally.ts'
 
-const usage = `Usage: npm run ageing -- [--minutes 60] [--machines 1|3] [--single] [--small] [--seed N] [--rate N]
---small stores less data.
+const usage = `Usage: npm run ageing -- [--minutes 60] [--machines 1|3] [--single] [--small] [--stripes] [--seed N] [--rate N]
+--small stores less data. --stripes adds a bucket with 4+2, and needs three machines.
 --rate is the most operations a second. With --minutes 0, the load ends as soon as each event has happened a few times.`
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
@@ -26,15 +26,18 @@ function readArguments(): Settings {
       machines: { type: 'string', default: '3' },
       single: { type: 'boolean', default: false },
       small: { type: 'boolean', default: false },
+      stripes: { type: 'boolean', default: false },
       seed: { type: 'string', default: String(randomInt(1_000_000)) },
       rate: { type: 'string' },
     },
   })
   if (!['1', '3'].includes(values.machines)) throw new Error('--machines must be 1 or 3')
+  if (values.stripes && values.machines !== '3') throw new Error('--stripes needs --machines 3')
   return {
     minutes: numberOf('minutes', values.minutes, 0, 1440),
     machines: Number(values.machines),
     single: values.single,
+    stripes: values.stripes,
     sizes: values.small ? sizes.small : sizes.normal,
     seed: Math.floor(numberOf('seed', values.seed, 0, 2 ** 32 - 1)),
     // A lower rate would not bring the required events.

@@ -4,8 +4,9 @@
  */
 
 import { expect } from 'chai'
+import { newestVersion } from '../../src/model/version.ts'
 import { ReleasedServer } from '../compatibility/released-server.ts'
-import { bucket, switchTo } from '../compatibility/servers.ts'
+import { bucket, raiseVersion, switchTo } from '../compatibility/servers.ts'
 import { ArchiveSite } from '../support/archive/site.ts'
 import { peerOf } from '../support/peers/peers.ts'
 import { cliPath } from '../support/processes.ts'
@@ -92,5 +93,14 @@ describe('real processes: compatibility with holdfast server 0.5.0', () => {
     await one.kill()
     expect(await server.restoreWith(server.release.cli)).to.match(replayed)
     await server.expectServing('restored-by-release', 5)
+  })
+
+  it('upgrades to the newest version, and then asks for the export of a key that the release has rotated', async () => {
+    await one.ok(`master-key rotate ${machine.path('rotated.key')}`)
+    await switchTo(one, cliPath)
+    expect((await one.cli('status')).stdout).not.to.include('MASTER_KEY_NOT_EXPORTED')
+    await raiseVersion(one)
+    await server.expectServing('upgraded', newestVersion)
+    expect((await one.cli('status')).stdout).to.include('MASTER_KEY_NOT_EXPORTED')
   })
 })

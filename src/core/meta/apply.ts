@@ -80,7 +80,7 @@ import { setTime } from './time/set-time.ts'
 import { executeWorkCommand, isWorkCommand, noteMovedVersions, type WorkCommand } from './work/execute.ts'
 import { type DrillCommand, executeDrillCommand, isDrillCommand } from './drills/execute.ts'
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
-import { executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
+import { askForRotatedExport, executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
 import { buildSummaries, clearSummaries } from './summaries/build.ts'
 
 interface EntryPosition {
@@ -378,6 +378,7 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
 function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutResult, { kind: ClusterKind }>): void {
   switch (command.kind) {
     case 'raiseVersion':
+      askForRotatedExport(tx, command.version)
       return raiseVersion(tx, command.version)
     case 'setQuota':
       return setQuota(tx, command)

@@ -19,7 +19,6 @@ import { parseJsonObject } from '../../model/roles/rules.ts'
 import { hexId } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { requireSecured } from '../enrollment/deps.ts'
-import { isExportMark } from '../keys/exported.ts'
 import { nonceBytes, seal } from '../keys/seal.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps, MetaCalls } from '../rpc/deps.ts'
@@ -61,7 +60,7 @@ function list(deps: HandlerDeps, { compare }: holdfast.v1.ListAlertsRequest): ho
       const isSame = compare.some((one) => one.name === name && one.settings === storedSettings(deps, name))
       return { name, kind, destination, state, deliveredMs, error, isSame }
     }),
-    mutes: activeMutes(table.mutes, deps.env.clock.wallMs()).filter((mute) => !isExportMark(mute)),
+    mutes: activeMutes(table.mutes, deps.env.clock.wallMs()),
     machines: sendersOf(deps).sort((a, b) => Number(down.includes(a)) - Number(down.includes(b))),
   }
 }

@@ -1,6 +1,6 @@
 /** The admin calls for the replicated CA and for join tokens. */
 
-import { exportMarks, isMasterKeyExported } from '../keys/exported.ts'
+import { isMasterKeyExported } from '../keys/exported.ts'
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
 import { readAuthority, readTokens } from '../../core/meta/machines/read.ts'
 import { tokenState } from '../../core/meta/machines/tokens.ts'
@@ -35,12 +35,7 @@ export function createEnrollmentCalls(deps: EnrollmentDeps, barrier: (caller: Ca
     },
     noteMasterKeyExport: async ({ check }, _ticket, caller) => {
       if (!/^[0-9a-f]{16}$/.test(check)) throw invalid('the check value of a master key has 16 hex digits')
-      const reply = await finish(
-        proposeTo(deps, { kind: 'noteMasterKeyExport', nowMs: now(), check }, undefined, caller),
-      )
-      for (const mark of exportMarks(points, deps.machine.cluster()?.version ?? 0, check))
-        await proposeTo(deps, { kind: 'muteAlert', nowMs: now(), fromMs: now(), ...mark }, undefined, caller)
-      return reply
+      return await finish(proposeTo(deps, { kind: 'noteMasterKeyExport', nowMs: now(), check }, undefined, caller))
     },
     createToken: async (request, _ticket, caller) => {
       const { id, secretHash } = request
@@ -118,8 +113,8 @@ async function importAuthority(
   return await finish(proposeTo(deps, command, undefined, caller))
 }
 
-export function masterKeyNotices(points: Pick<MetaPoints, 'records' | 'access'>, version: number): HealthFinding[] {
-  if (isMasterKeyExported(points, version)) return []
+export function masterKeyNotices(points: Pick<MetaPoints, 'records' | 'access'>): HealthFinding[] {
+  if (isMasterKeyExported(points)) return []
   const summary = 'the master key has not been exported, and a restore needs it: run "holdfast master-key export"'
   return [{ code: 'MASTER_KEY_NOT_EXPORTED', severity: 'notice', summary }]
 }

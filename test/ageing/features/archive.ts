@@ -1,4 +1,4 @@
-/** Makes and prunes points all the time, and restores the last one. The archive's store is another `holdfast server`. */
+/** Makes and prunes points all the time, restores the last one, and takes the archive over. Its store is another `holdfast server`. */
 
 import { join } from 'node:path'
 import { folders } from '../../../src/core/archive/names.ts'
@@ -9,6 +9,7 @@ import { findArchive } from '../../../src/replication/archive/admin/operator.ts'
 import { requestTask } from '../../../src/replication/archive/admin/request.ts'
 import { archiveBucket, ArchiveSite } from '../../support/archive/site.ts'
 import { peerOf } from '../../support/peers/peers.ts'
+import type { TestMachine } from '../../support/server/machines.ts'
 import { succeeds } from '../../support/server/restore.ts'
 import type { Context, Feature } from '../types.ts'
 import { Turnover } from '../watch.ts'
@@ -28,6 +29,14 @@ export function archive({ cluster, tally }: Context): Feature {
     tally.count('archive prunings')
   }
 
+  async function packSizes(): Promise<Map<string, number>> {
+    const sizes = new Map<string, number>()
+    await vault.withStore(async (store) => {
+      for await (const { key, size } of store.list(archiveBucket, { prefix: folders.packs })) sizes.set(key, size)
+    })
+    return sizes
+  }
+
   async function look(): Promise<void> {
     const { added, removed } = points.next((await archives.points()).points.map(({ id }) => id))
     tally.count('archive points', added)
@@ -36,11 +45,18 @@ export function archive({ cluster, tally }: Context): Feature {
     const { rehearsal } = archiveStateOf(await findArchive({ store: cluster.store, signal: tally.failed }))
     if (status?.lost || status?.damagedFiles || rehearsal?.outcome === 'failed')
       throw new Error(`the archive is damaged: ${JSON.stringify(status)}`)
-    const names: string[] = []
-    await vault.withStore(async (store) => {
-      for await (const { key } of store.list(archiveBucket, { prefix: folders.packs })) names.push(key)
-    })
-    tally.count('archive packs deleted', packs.next(names).removed)
+    tally.count('archive packs deleted', packs.next([...(await packSizes()).keys()]).removed)
+  }
+
+  /** The packs of an old archive are partly dead, and the new owner must still not send their data again. */
+  async function takeOver(spare: TestMachine): Promise<void> {
+    const before = await packSizes()
+    await spare.ok('takeover --yes')
+    const point = await spare.withStore((store) => archivesOf(store).run({ wait: true }))
+    const sentBytes = [...(await packSizes())].reduce((sum, [name, size]) => sum + (before.has(name) ? 0 : size), 0)
+    if (point?.state !== 'complete' || sentBytes > point.bytes / 10)
+      throw new Error(`the first point after the takeover sent ${sentBytes} bytes: ${JSON.stringify(point)}`)
+    tally.count('takeovers of the archive')
   }
 
   return {
@@ -68,6 +84,7 @@ export function archive({ cluster, tally }: Context): Feature {
       await succeeds(site.restore(spare, '--single').ended)
       await cluster.start(spare, [])
       await checkAll([spare])
+      await takeOver(spare)
       await cluster.stop(spare)
       await site.peer.stop()
       tally.count('restores from the archive')

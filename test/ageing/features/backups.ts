@@ -23,7 +23,7 @@ export function backups(context: Context): Feature {
   const lastChanges = new ModelledBucket(context, 'last-changes', 100)
   const [stored, journals] = [new Turnover(), new Turnover()]
   const files = (pattern: RegExp): string[] =>
-    cluster.machines.flatMap(({ disk }) => pathsIn(join(disk, backupFolderName), pattern))
+    cluster.disks.flatMap((disk) => pathsIn(join(disk, backupFolderName), pattern))
 
   async function look(): Promise<void> {
     const { added, removed } = stored.next(files(/\.hfb$/))

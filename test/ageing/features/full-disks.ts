@@ -23,8 +23,9 @@ const metrics = [
 export function fullDisks(context: Context): Feature {
   const { cluster, tally, random } = context
   const { diskMiB, foreignMiB } = cluster.shape.sizes
+  const disksEach = cluster.disks.length / cluster.machines.length
   const bucket = new ModelledBucket(context, 'large', 100)
-  const keys = Array.from({ length: Math.round(liveShare * diskMiB - foreignMiB) }, (_, at) => String(at))
+  const keys = Array.from({ length: Math.round(disksEach * (liveShare * diskMiB - foreignMiB)) }, (_, at) => String(at))
   const put = (key: string): Promise<void> => bucket.put(key, random.next(), MiB / 2 + random.below(MiB))
   const counters = new Map<string, number>()
   const fills: number[] = []
@@ -53,7 +54,7 @@ export function fullDisks(context: Context): Feature {
   }
 
   async function measure(): Promise<void> {
-    for (const { disk } of cluster.running) {
+    for (const disk of cluster.running.flatMap((machine) => cluster.disksOf(machine))) {
       const { free, total } = await filesystemSpace(disk)
       // The share counts from when the disks are full for the first time.
       if (fills.length > 0 || 1 - free / total >= fillMin) fills.push(1 - free / total)
@@ -69,7 +70,7 @@ export function fullDisks(context: Context): Feature {
       'samples of a full disk': [10, 10],
     },
     prepare: async () => {
-      for (const { disk } of cluster.machines) await writeFile(join(disk, 'foreign'), Buffer.alloc(foreignMiB * MiB))
+      for (const disk of cluster.disks) await writeFile(join(disk, 'foreign'), Buffer.alloc(foreignMiB * MiB))
       await bucket.create()
       const left = [...keys]
       const write = async (): Promise<void> => {

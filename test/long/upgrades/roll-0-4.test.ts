@@ -3,6 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { newestVersion } from '../../../src/model/version.ts'
 import { cliPath, spawnCli, until } from '../../support/processes.ts'
 import { release040 } from '../../support/released.ts'
 import { type TestMachine, testMachines, untilReady } from '../../support/server/machines.ts'
@@ -65,8 +66,10 @@ describe('long: a rolling upgrade of a small cluster at version 4', function () 
     const cli = machine.path('releases/1.1.0/dist/src/main/cli.js')
     const use = (release: string) => spawnCli(['upgrade', '--use', release, '--dir', a.dir], { cli }).ended
     await a.ok('upgrade --yes')
-    expect(await refusal('--roll --to 1.0.0 --yes')).to.include('cannot run the active cluster version 5')
-    expect((await use('1.0.0')).stderr).to.include('cannot run the active cluster version 5')
+    expect(await refusal('--roll --to 1.0.0 --yes')).to.include(
+      `cannot run the active cluster version ${newestVersion}`,
+    )
+    expect((await use('1.0.0')).stderr).to.include(`cannot run the active cluster version ${newestVersion}`)
     expect((await use('1.2.0')).stderr).to.include('is not installed')
     await units[0]?.stop()
     installRelease(machine.path('releases/1.2.0'), '1.2.0')

@@ -1,7 +1,6 @@
 /** The finding for a master key that was rotated and not exported. */
 
 import { expect } from 'chai'
-import { alertKeys, alertTableRecord } from '../../../src/core/meta/alerts/schema.ts'
 import { decode } from '../../../src/base/schema.ts'
 import { authorityRecord, machineKeys } from '../../../src/core/meta/machines/schema.ts'
 import { checkOf, keyOf, newKey, oldKey, onRing } from './kit.ts'
@@ -22,9 +21,8 @@ describe('a rotated master key', () => {
         await admin.masterKey.retire()
         expect(await isAskedFor()).to.equal(true)
         await admin.authority.noteMasterKeyExport(checkOf(key))
-        expect([await isAskedFor(), (await admin.alerts.list()).mutes]).to.eql([false, []])
+        expect(await isAskedFor()).to.equal(false)
       }
-      expect(decode(alertTableRecord, cluster.leader.node!.peek(alertKeys.table())!).mutes).to.have.length(1)
     }),
   )
 })

@@ -8,7 +8,7 @@ import { unreachable } from '../../../base/assert.ts'
 import { emptyBytes } from '../../../base/bytes.ts'
 import { olderKeysMax } from '../../../model/access/key-ring.ts'
 import { changeAccess, getAccess, raiseEpoch, recordMasterKey } from '../access/settings.ts'
-import { noteExport } from '../machines/execute.ts'
+import { forgetExport, noteExport } from '../machines/execute.ts'
 import { refuse } from '../refuse.ts'
 import type { AccessRecord } from '../schema/access-records.ts'
 import type { Command } from '../schema/commands.ts'
@@ -16,6 +16,9 @@ import type { Transaction } from '../view.ts'
 import { emptyRing, rewrapKey, rewrapRecord, ringCommands, type RingRecord } from './schema.ts'
 import { sealedKindAt } from './sealed-records.ts'
 import { isOlderKey, openingKeys, withoutOlderKeys } from './uses.ts'
+
+/** From this cluster version, a rotated key needs its own export. Its file may be on a machine of the cluster, or with an intruder. */
+const rotatedExportVersion = 6
 
 export type RingCommand = Extract<Command, { kind: keyof typeof ringCommands }>
 
@@ -53,8 +56,13 @@ function switchKey(tx: Transaction, { masterKeyCheck, ring = emptyRing }: Access
     ring: { ...ring, next: [], older, isRewrapping: true, switchedMs: tx.nowMs },
   })
   tx.put(rewrapKey, rewrapRecord, { cursor: emptyBytes, rewrapped: 0 })
-  // The key came from an operator. The leader asks for an export anyway (meta/keys/exported.ts).
-  noteExport(tx, check)
+  if (tx.cluster().version < rotatedExportVersion) noteExport(tx, check)
+}
+
+/** Call before the version is raised. Earlier versions took a rotation for an export, so their record proves nothing. */
+export function askForRotatedExport(tx: Transaction, version: number): void {
+  const isCrossing = tx.cluster().version < rotatedExportVersion && version >= rotatedExportVersion
+  if (isCrossing && (getAccess(tx).ring?.switchedMs ?? 0) > 0) forgetExport(tx)
 }
 
 function rewrapRecords(

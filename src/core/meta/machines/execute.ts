@@ -49,6 +49,11 @@ export function noteExport(tx: Transaction, check: string): void {
   if (authority !== undefined) putAuthority(tx, { ...authority, exportedCheck: check })
 }
 
+export function forgetExport(tx: Transaction): void {
+  const authority = readAuthority(tx)
+  if (authority !== undefined) putAuthority(tx, { ...authority, exportedCheck: '' })
+}
+
 export function executeMachineCommand(tx: Transaction, command: MachineCommand): void {
   switch (command.kind) {
     case 'importAuthority': {

@@ -364,7 +364,7 @@ export type AccessCommand = Extract<Command, { kind: keyof typeof accessCommands
 /** Commands of cluster version 4 have this tag or a higher one. */
 const versionFourTagMin = 300
 const versionFiveTagMin = 500
-/** Version 5 is released, so a new command takes a tag from here on. The first one also raises `newestVersion`. */
+/** Version 5 is released, so a new command takes a tag from here on. */
 const versionSixTagMin = 1000
 
 const versionThree: ReadonlySet<string> = new Set([

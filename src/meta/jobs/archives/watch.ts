@@ -25,19 +25,19 @@ export class ArchiveWatch {
   }
 
   findings(archives: readonly ArchiveStatus[]): HealthFinding[] {
-    const { env, points, version, archiveChanges } = this.#context
+    const { env, points, archiveChanges } = this.#context
     return [
-      ...archiveFindings(archives, isMasterKeyExported(points, version)),
+      ...archiveFindings(archives, isMasterKeyExported(points)),
       ...(archiveChanges?.findings(env.clock.wallMs()) ?? []),
     ]
   }
 
   samples(): Sample[] {
-    const { env, points, version } = this.#context
+    const { env, points } = this.#context
     const numbered = this.#numbered()
     const samples = numbered.flatMap(({ number, archive }) => {
       const name = metricsShowNames(env.security) ? archive.name : numberedName(number)
-      return archiveSamples({ ...archive, name }, isMasterKeyExported(points, version))
+      return archiveSamples({ ...archive, name }, isMasterKeyExported(points))
     })
     return [
       { name: 'holdfast_archives', value: numbered.filter(({ archive }) => !archive.readOnly).length },

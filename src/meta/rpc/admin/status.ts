@@ -154,9 +154,7 @@ function composeParts(
       ...(members?.notices() ?? []),
       ...security.notices,
       ...(jobs?.notices ?? []),
-      ...(sources.machine.points
-        ? masterKeyNotices(sources.machine.points, sources.machine.cluster()?.version ?? 0)
-        : []),
+      ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
       ...(sources.drills?.notices() ?? []),
       ...(sources.releases?.notices() ?? []),
       ...(sources.rotation?.notices() ?? []),

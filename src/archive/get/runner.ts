@@ -46,7 +46,7 @@ async function bringBack(ports: ArchiverPorts, run: JobRun, progress: GetProgres
     cache: ports.scratch(job, 'cache'),
   })
   const list = await archive.points()
-  const point = choosePoint(list, progress.state.point ?? spec.point)
+  const point = choosePoint(list, progress.state.point ?? spec.point, true)
   if (progress.state.point === undefined) await progress.save({ point: point.id })
   const content = await PointContent.open(ports.env, {
     archive,

@@ -16,7 +16,7 @@ import { archiveNotes, type RehearsalReport } from '../../model/archive/state.ts
 import { rehearsalAllowance } from '../../model/archive/traffic.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { jobLimits } from '../../model/replication/jobs.ts'
-import { checkOwner, claimArchive } from '../../replication/archive/owner.ts'
+import { checkOwner, claimArchive, writerOf } from '../../replication/archive/owner.ts'
 import type { JobRun, JobRunner } from '../../replication/jobs/types.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
 import { prune } from '../prune/prune.ts'
@@ -117,6 +117,7 @@ class ArchiveTasks implements TaskBodies {
         archive,
         keep: this.#spec.keep,
         protectedIds,
+        damagedPoints: context.state().damagedPoints,
         confirmedMs,
         discards,
         confirmLease,
@@ -242,7 +243,7 @@ class ArchiveTasks implements TaskBodies {
 
   /** After a takeover, the points say nothing about this cluster, and the new owner's pruning would look like a loss. */
   async #checkOwner({ files }: Archive, context: TaskContext): Promise<void> {
-    if (!this.#spec.readOnly) await checkOwner(files, await this.#clusterId(context))
+    if (!this.#spec.readOnly) await checkOwner(files, await writerOf(this.#run.store, context.signal))
   }
 
   /** Only the tasks that write use the cache, because they run one at a time. */
@@ -256,7 +257,7 @@ class ArchiveTasks implements TaskBodies {
     const { signal } = context
     const files = ports.openFiles(this.#access, signal)
     const confirmOwner =
-      mode === 'write' ? await claimArchive(files, await this.#clusterId(context)) : () => Promise.resolve()
+      mode === 'write' ? await claimArchive(files, await writerOf(this.#run.store, signal)) : () => Promise.resolve()
     const cache = mode === 'write' ? ports.scratch(this.#run.job, 'cache') : undefined
     const damaged = new Set<string>()
     const onDamage = (name: string): void => void (damaged.size < jobLimits.notesMax && damaged.add(name))

@@ -121,7 +121,8 @@ export class Scheduler {
     const count = 1 + ((before?.request === request && before.failure?.count) || 0)
     const failure = error && { code: error.code, message: error.message.slice(0, jobLimits.noteBytesMax), count }
     if (failure) env.log.warn('archive task failed', { task, code: failure.code, reason: failure.message })
-    const ended: TaskRun = { request, startedMs, endedMs: await this.#nowMs(signal), failure }
+    const isUnanswered = failure && (before?.request !== request || before.isUnanswered)
+    const ended: TaskRun = { request, startedMs, endedMs: await this.#nowMs(signal), failure, isUnanswered }
     const { runs, running } = this.#state
     this.#update({ runs: { ...runs, [task]: ended }, running: { ...running, [task]: undefined } })
     // Almost every refill finds nothing to do, and must not fill the log.

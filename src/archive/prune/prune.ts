@@ -8,6 +8,7 @@
 import { copiesOf, folders, pointIdOf, pointName } from '../../core/archive/names.ts'
 import { agreedSpanMs, expiredPoints, type Moment } from '../../core/archive/retention.ts'
 import type { KeepRule } from '../../model/archive/points.ts'
+import type { DamagedPoints } from '../../model/archive/state.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { StoredFile } from '../../ports/archive/files.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
@@ -28,6 +29,7 @@ export interface PruneOptions {
   readonly keep: readonly KeepRule[]
   /** The newest rehearsed point, and those that are being read. Consulted again after each `confirmLease`. */
   readonly protectedIds: ReadonlySet<string>
+  readonly damagedPoints?: DamagedPoints | undefined
   readonly confirmedMs: number
   /** Gives up the unfinished point. `first`: the archive never had a finished one, so the store may list none. */
   readonly discards?: 'first' | 'next' | undefined
@@ -101,7 +103,7 @@ class Pass {
 
   /** Like each step that can stop the pass, it resolves to the cause. */
   async #steps(): Promise<string | undefined> {
-    const { archive, keep, protectedIds, discards } = this.#options
+    const { archive, keep, protectedIds, damagedPoints, discards } = this.#options
     const marks = await readMarks(archive)
     const list = await archive.points()
     const { points } = list
@@ -109,7 +111,7 @@ class Pass {
     if (drafts.some(({ lockedUntilMs }) => lockedUntilMs > this.#now.storeMs))
       return 'the files of the unfinished point are locked, so giving it up would free nothing: give the store more space'
     const expired = new Set(
-      [...expiredPoints(points, keep, this.#now), ...drafts].filter(({ id }) => !protectedIds.has(id)),
+      [...expiredPoints(points, keep, this.#now, damagedPoints), ...drafts].filter(({ id }) => !protectedIds.has(id)),
     )
     return (
       problemOf(list, discards === 'first') ??

@@ -1,10 +1,15 @@
 /** The job through which a restored cluster reads its archive. It also remembers the original's archives for a takeover. */
 
 import { utf8Length } from '../../base/bytes.ts'
+import { decode } from '../../base/schema.ts'
+import { jobKeys, jobSettingsRecord } from '../../core/meta/jobs/schema.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { type ArchiveAccess, type ArchiveSpec, newArchiveJob, placeName } from '../../model/archive/spec.ts'
+import { partialSpecOf } from '../../model/archive/suspended.ts'
 import { jobLimits } from '../../model/replication/jobs.ts'
-import type { Point, PointList } from '../types.ts'
+import { forEach, scanPrefix } from '../image/records.ts'
+import { damageOnly } from '../store/encrypted-files.ts'
+import type { Archive, Point, PointList } from '../types.ts'
 
 /** The name of the read-only archive from which the cluster refills. */
 export const sourceName = 'source'
@@ -23,9 +28,32 @@ function findSource(archives: readonly OriginalArchive[], { place }: ArchiveAcce
   return [same, alike, written].find(({ length }) => length === 1)?.[0]
 }
 
+/** A point is older than later changes of `keep` and `lockMs`, and the first pruning would apply its settings. */
+function strongerOf(own: ArchiveSpec, later: ArchiveSpec | undefined): Pick<ArchiveSpec, 'keep' | 'lockMs'> {
+  const longest = new Map<number, number>()
+  for (const { periodMs, forMs } of [...own.keep, ...(later?.keep ?? [])])
+    longest.set(periodMs, Math.max(forMs, longest.get(periodMs) ?? 0))
+  const keep = [...longest].map(([periodMs, forMs]) => ({ periodMs, forMs }))
+  return { keep, lockMs: Math.max(own.lockMs, later?.lockMs ?? 0) }
+}
+
+/** The settings of the archives in the newest point. Empty if that point is damaged, which must not fail the restore. */
+export async function newestSpecs(archive: Archive, { points }: PointList): Promise<ArchiveSpec[]> {
+  const newest = points.findLast(({ state }) => state !== 'draft')
+  const specs: ArchiveSpec[] = []
+  if (newest === undefined) return specs
+  await forEach(scanPrefix(archive.table(newest.records), jobKeys.settings(0).subarray(0, 2)), ({ value }) => {
+    const { of: kind, spec } = decode(jobSettingsRecord, value)
+    const found = partialSpecOf({ kind, spec })
+    if (found.place && Array.isArray(found.keep) && found.readOnly === false) specs.push(found as ArchiveSpec)
+  }).catch(damageOnly)
+  return specs
+}
+
 export function newSourceJob(
   { access, point, points, unreadable }: PointList & { readonly access: ArchiveAccess; readonly point: Point },
   all: readonly OriginalArchive[],
+  newest: readonly ArchiveSpec[] = [],
 ): ReturnType<typeof newArchiveJob> {
   const source = findSource(all, access)
   const others = all.filter((one) => one !== source && one.spec.restoredPoint === undefined)
@@ -33,7 +61,12 @@ export function newSourceJob(
   const jobWith = (kept: readonly OriginalArchive[]): ReturnType<typeof newArchiveJob> => {
     const archives = kept.map((one) => {
       const { place, requests: _requests, basePoint: _base, discardRequest: _discard, ...settings } = one.spec
-      return { name: one.name, settings, ...(one !== source && { place }) }
+      const later = newest.find((spec) => placeName(spec.place) === placeName(place))
+      return {
+        name: one.name,
+        settings: { ...settings, ...strongerOf(one.spec, later) },
+        ...(one !== source && { place }),
+      }
     })
     const suspended = { archives, newestStoredMs }
     const job = newArchiveJob(sourceName, access, { readOnly: true, restoredPoint: point.id, suspended })

@@ -45,15 +45,15 @@ function codedCost({ sizes }: PointBuckets, disks: number): Cost {
 }
 
 /**
- * Returns `coded` if the data fits only while erasure coding runs. Throws NO_SPACE. Without `disks`, it checks only the
+ * Resolves to `coded` if the data fits only while erasure coding runs. Rejects with NO_SPACE. Without `disks`, it checks only the
  * data directory.
  */
-export function checkSpace(
+export async function checkSpace(
   { objects, chunks, bytes }: Pick<ImageHead, 'objects' | 'chunks' | 'bytes'>,
   data: Room,
   disks: readonly Room[],
-  buckets: PointBuckets,
-): 'replicated' | 'coded' {
+  readBuckets: () => Promise<PointBuckets>,
+): Promise<'replicated' | 'coded'> {
   const stateBytes = stateBytesOf({ objects, chunks })
   if (data.roomBytes < stateBytes) {
     const has = `the data directory has ${showBytes(Math.max(0, data.roomBytes))} above its reserve`
@@ -73,6 +73,7 @@ export function checkSpace(
     return usable
   }
   if (usableWith({ all: replicas, oneDisk: 1 }) >= copyBytes * replicas) return 'replicated'
+  const buckets = await readBuckets()
   const cost = codedCost(buckets, disks.length)
   const [neededBytes, usable] = [Math.floor(copyBytes * cost.all), usableWith(cost)]
   if (usable >= neededBytes) {

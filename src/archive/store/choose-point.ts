@@ -21,8 +21,15 @@ function timeOf(wanted: string | number): number {
   throw new StoreError('INVALID_ARGUMENT', `the time ${quote(wanted)} is not valid: ${advice}`)
 }
 
-/** The point with this id, or the newest one up to this time (ISO 8601 or milliseconds), or the newest. Never a draft. */
-export function choosePoint({ points, unreadable }: PointList, idOrTime?: string | number): ListedPoint {
+/**
+ * The point with this id, or the newest one up to this time (ISO 8601 or milliseconds), or the newest. Never a draft.
+ * `hasOtherKeys`: another machine may have more keys, so a point that only may be meant is left to it too.
+ */
+export function choosePoint(
+  { points, unreadable }: PointList,
+  idOrTime?: string | number,
+  hasOtherKeys = false,
+): ListedPoint {
   const restorable = points.filter((point) => point.state !== 'draft')
   const named = restorable.find((point) => point.id === idOrTime)
   if (named !== undefined) return named
@@ -40,7 +47,7 @@ export function choosePoint({ points, unreadable }: PointList, idOrTime?: string
   const passed = newer.filter(({ storedMs }) => storedMs <= untilMs)
   // A point is stored after its time, so the next one may be meant too, unless a readable one precedes it.
   const nextMs = restorable.find((point) => point.image.timeMs > untilMs)?.storedMs ?? Infinity
-  const next = newer.filter(({ storedMs }) => storedMs > untilMs && storedMs < nextMs).slice(0, 1)
+  const next = newer.filter(({ storedMs }) => storedMs > untilMs && storedMs < nextMs).slice(0, hasOtherKeys ? 1 : 0)
   const needsKey = [...next, ...passed].findLast((point) => point.keyCheck !== undefined)
   if (needsKey !== undefined) {
     throw cannotRead(needsKey, chosen && `; to use the older point that this key opens, give --point ${chosen.id}`)

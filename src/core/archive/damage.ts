@@ -21,7 +21,10 @@ export function damagedPointsOf(all: readonly Sequenced[], damaged: readonly Seq
   return { count: damaged.length, ranges: [...oldest, ...ranges] }
 }
 
+export function isDamaged({ sequence }: Sequenced, damaged: DamagedPoints | undefined): boolean {
+  return damaged?.ranges.some(([first, last]) => first <= sequence && sequence <= last) ?? false
+}
+
 export function withDamage(point: ArchivePoint, damaged: DamagedPoints | undefined): ArchivePoint {
-  const isDamaged = damaged?.ranges.some(([first, last]) => first <= point.sequence && point.sequence <= last)
-  return isDamaged === true ? { ...point, state: 'damaged' } : point
+  return isDamaged(point, damaged) ? { ...point, state: 'damaged' } : point
 }

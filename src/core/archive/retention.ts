@@ -1,6 +1,8 @@
 /** Which points of an archive have expired (docs/design/archive.md). */
 
 import type { KeepRule, PointSummary } from '../../model/archive/points.ts'
+import type { DamagedPoints } from '../../model/archive/state.ts'
+import { isDamaged } from './damage.ts'
 
 /** One instant by two clocks. Either may be wrong. */
 export interface Moment {
@@ -55,13 +57,14 @@ export function expiredPoints<Point extends DatedPoint>(
   points: readonly Point[],
   keep: readonly KeepRule[],
   now: Moment,
+  damaged?: DamagedPoints,
 ): Point[] {
   const restorable = points.filter(({ state }) => state !== 'draft')
-  const complete = points.filter(({ state }) => state === 'complete')
+  const complete = points.filter((point) => point.state === 'complete' && !isDamaged(point, damaged))
   const kept = new Set([points, restorable, complete].flatMap(newestOf))
   for (const rule of keep) {
     const young = youngPoints(restorable, rule, now)
-    // A partial point must not displace the first complete one of its period.
+    // A partial or damaged point must not displace the first complete one of its period.
     const firsts = [restorable, complete].flatMap((some) => firstOfEachPeriod(some, rule.periodMs))
     for (const point of firsts) if (young.has(point)) kept.add(point)
   }

@@ -30,9 +30,9 @@ export function isRequested(task: ArchiveTask, spec: ArchiveSpec, state: Archive
 
 /** True until pruning has given up the unfinished point, or has failed three times. A later one must not be given up. */
 export function isDiscarding({ discardRequest = 0 }: ArchiveSpec, { runs }: ArchiveState): boolean {
-  const { request = 0, failure } = runs?.prune ?? {}
+  const { request = 0, failure, isUnanswered } = runs?.prune ?? {}
   if (discardRequest !== request) return discardRequest > request
-  return discardRequest > 0 && failure !== undefined && failure.count < discardAttempts
+  return discardRequest > 0 && isUnanswered === true && (failure?.count ?? 0) < discardAttempts
 }
 
 /** The first retries are quick, because an election can fail a task. */

@@ -60,6 +60,8 @@ export interface TaskRun {
   readonly endedMs: number
   /** `count`: the failures in a row. */
   readonly failure?: { readonly code: ErrorCode; readonly message: string; readonly count: number } | undefined
+  /** Every run since this request has failed. */
+  readonly isUnanswered?: true | undefined
 }
 
 export interface ArchiveState {

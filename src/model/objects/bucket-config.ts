@@ -39,6 +39,17 @@ export interface LifecycleRule {
   readonly abortUploadDays?: number
 }
 
+/** False for a rule that removes only delete markers and unfinished uploads. */
+export function expiresData({
+  enabled,
+  expireDays,
+  expireAtMs,
+  noncurrentDays,
+  noncurrentKept,
+}: LifecycleRule): boolean {
+  return enabled && (expireDays ?? expireAtMs ?? noncurrentDays ?? noncurrentKept) !== undefined
+}
+
 export interface CorsRule {
   readonly id?: string
   readonly origins: readonly string[]

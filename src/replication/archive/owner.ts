@@ -7,15 +7,32 @@
 import { utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { ArchiveFiles } from '../../ports/archive/files.ts'
+import type { Store } from '../../sdk/api/types.ts'
 
 const note = 'This prefix holds a Holdfast archive. Restore it with `holdfast server --restore --from URL`.\n'
 
+/** A restore of the metadata keeps the cluster's id, and raises its incarnation. */
+export interface Writer {
+  readonly clusterId: string
+  readonly incarnation: number
+}
+
 interface Ownership {
   readonly owner: string | undefined
+  /** The owner's incarnation at the last takeover, or 0. Its earlier ones are replaced. */
+  readonly incarnation: number
   /** The number of the last takeover, or 0. */
   readonly takeover: number
   /** The clusters that have an owner file. */
   readonly claimants: readonly string[]
+}
+
+export async function writerOf({ admin }: Store, signal: AbortSignal): Promise<Writer> {
+  const [{ clusterId }, { incarnation }] = await Promise.all([
+    admin.status({ signal }),
+    admin.deletes.status({ signal }),
+  ])
+  return { clusterId, incarnation }
 }
 
 export function ownerFileName(clusterId: string): string {
@@ -24,21 +41,23 @@ export function ownerFileName(clusterId: string): string {
 
 async function readOwnership(files: ArchiveFiles): Promise<Ownership> {
   let oldest: { id: string; storedMs: number } | undefined
-  let last: { id: string; number: number } | undefined
+  let last: { id: string; number: number; incarnation: number } | undefined
   const claimants: string[] = []
   for await (const { name, storedMs } of files.list('owners/')) {
-    const [, id, number] = /^owners\/([\w-]{1,64})\.(?:owner|(\d{1,9})\.takeover)$/.exec(name) ?? []
+    const [, id, number, incarnation] =
+      /^owners\/([\w-]{1,64})\.(?:owner|(\d{1,9})\.(\d{1,15})\.takeover)$/.exec(name) ?? []
     if (id === undefined) continue
     if (number === undefined) {
       claimants.push(id)
       if (storedMs < (oldest?.storedMs ?? Infinity)) oldest = { id, storedMs }
-    } else if (Number(number) > (last?.number ?? 0)) last = { id, number: Number(number) }
+    } else if (Number(number) > (last?.number ?? 0))
+      last = { id, number: Number(number), incarnation: Number(incarnation) }
   }
-  return { owner: (last ?? oldest)?.id, takeover: last?.number ?? 0, claimants }
+  return { owner: (last ?? oldest)?.id, incarnation: last?.incarnation ?? 0, takeover: last?.number ?? 0, claimants }
 }
 
-function refuseOther({ owner, takeover }: Ownership, clusterId: string): void {
-  if (owner === undefined || owner === clusterId) return
+function refuseOther({ owner, incarnation, takeover }: Ownership, writer: Writer): void {
+  if (owner === undefined || (owner === writer.clusterId && incarnation <= writer.incarnation)) return
   throw new StoreError(
     'WRONG_CLUSTER',
     takeover === 0
@@ -48,16 +67,16 @@ function refuseOther({ owner, takeover }: Ownership, clusterId: string): void {
 }
 
 /** Resolves to false if the prefix has no owner. Rejects with WRONG_CLUSTER if it has another. */
-export async function checkOwner(files: ArchiveFiles, clusterId: string): Promise<boolean> {
+export async function checkOwner(files: ArchiveFiles, writer: Writer): Promise<boolean> {
   const found = await readOwnership(files)
-  refuseOther(found, clusterId)
+  refuseOther(found, writer)
   return found.owner !== undefined
 }
 
-async function writeOwnerFile(files: ArchiveFiles, name: string, clusterId: string): Promise<Ownership> {
+async function writeOwnerFile(files: ArchiveFiles, name: string, writer: Writer): Promise<Ownership> {
   await files.put(name, [utf8(note)], 0)
   const found = await readOwnership(files)
-  refuseOther(found, clusterId)
+  refuseOther(found, writer)
   if (found.owner !== undefined) return found
   throw new StoreError('UNAVAILABLE', "the archive's store does not list a file that it has accepted")
 }
@@ -77,23 +96,24 @@ async function replaceOwnerFiles(files: ArchiveFiles, { claimants }: Ownership, 
  * Call it before each run that writes or removes files. The returned function rejects if another cluster has owned the
  * prefix since then.
  */
-export async function claimArchive(files: ArchiveFiles, clusterId: string): Promise<() => Promise<void>> {
+export async function claimArchive(files: ArchiveFiles, writer: Writer): Promise<() => Promise<void>> {
   const found = await readOwnership(files)
-  refuseOther(found, clusterId)
-  if (found.owner === undefined) await writeOwnerFile(files, ownerFileName(clusterId), clusterId)
-  else if (found.takeover > 0) await replaceOwnerFiles(files, found, clusterId)
+  refuseOther(found, writer)
+  if (found.owner === undefined) await writeOwnerFile(files, ownerFileName(writer.clusterId), writer)
+  else if (found.takeover > 0) await replaceOwnerFiles(files, found, writer.clusterId)
   return async () => {
     const now = await readOwnership(files)
-    refuseOther(now, clusterId)
+    refuseOther(now, writer)
     if (now.takeover !== found.takeover)
       throw new StoreError('FENCED', 'the archive had another owner during this task')
   }
 }
 
 /** Makes the cluster the owner. Resolves to false if a former owner with release 0.5.0 cannot notice that yet. */
-export async function takeOverPrefix(files: ArchiveFiles, clusterId: string): Promise<boolean> {
+export async function takeOverPrefix(files: ArchiveFiles, writer: Writer): Promise<boolean> {
   const before = await readOwnership(files)
-  const name = `owners/${clusterId}.${before.takeover + 1}.takeover`
-  const found = before.owner === clusterId ? before : await writeOwnerFile(files, name, clusterId)
-  return replaceOwnerFiles(files, found, clusterId)
+  const { clusterId, incarnation } = writer
+  const name = `owners/${clusterId}.${before.takeover + 1}.${incarnation}.takeover`
+  const isDone = before.owner === clusterId && before.incarnation === incarnation
+  return replaceOwnerFiles(files, isDone ? before : await writeOwnerFile(files, name, writer), clusterId)
 }

@@ -8,12 +8,12 @@ import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import type { S3Connection } from '../s3/connection.ts'
 import { S3Reader } from '../s3/reader.ts'
 import { s3ArchiveFiles } from './files.ts'
-import { checkOwner, claimArchive, takeOverPrefix } from './owner.ts'
+import { checkOwner, claimArchive, takeOverPrefix, type Writer } from './owner.ts'
 
 export interface ProbeOptions {
   readonly bucket: string
   readonly prefix: string
-  readonly clusterId: string
+  readonly writer: Writer
   /** 0: no lock. */
   readonly lockMs: number
   /** Takes the prefix from another cluster. */
@@ -92,10 +92,10 @@ export async function probeStore(
   options: ProbeOptions,
   signal: AbortSignal,
 ): Promise<{ readonly warnings: readonly string[] }> {
-  const { bucket, prefix, clusterId, lockMs, takesOver = false } = options
+  const { bucket, prefix, writer, lockMs, takesOver = false } = options
   const files = s3ArchiveFiles(connection, bucket, prefix, signal)
   const probe: Probe = { ...options, connection, reader: new S3Reader(connection), files, signal, warnings: [] }
-  if (!takesOver) await checkOwner(files, clusterId)
+  if (!takesOver) await checkOwner(files, writer)
   await checkLifecycle(probe)
   if (lockMs > 0) await checkLockSetting(probe)
   await tryFile(probe)
@@ -104,8 +104,8 @@ export async function probeStore(
   for await (const { name, storedMs } of files.list('probes/')) {
     if (/^probes\/[\da-f]{32}\.probe$/.test(name) && storedMs + 2 * trialLockMs < nowMs) await files.remove(name)
   }
-  if (!takesOver) await claimArchive(files, clusterId)
-  else if (!(await takeOverPrefix(files, clusterId))) {
+  if (!takesOver) await claimArchive(files, writer)
+  else if (!(await takeOverPrefix(files, writer))) {
     probe.warnings.push(
       `${bucket} has locked the former owner's file. Until that lock ends, an original with release 0.5.0 would go on writing: keep it off`,
     )

@@ -23,23 +23,24 @@ import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import { removeArchive } from '../archive/admin/archives.ts'
 import { requireExportedKey, testStore, withFiles } from '../archive/admin/configure.ts'
 import { changeSpec } from '../archive/admin/operator.ts'
-import { checkOwner } from '../archive/owner.ts'
+import { checkOwner, writerOf } from '../archive/owner.ts'
 import { createPairedJob } from '../jobs/create.ts'
 import { leave, type Step, type Takeover } from './step.ts'
 
 const dayMs = 86_400_000
+export const forceAdvice = 'if this cluster is the one to keep, stop the other and add --force'
 
 export async function accessOf({ store, signal }: Takeover, job: Job): Promise<ArchiveAccess> {
   return archiveAccessOf(job, await store.admin.jobs.secret(job, { signal }))
 }
 
-/** The key of the restore may only read, and the original's may have been revoked. */
+/** The original's key may have been revoked. That of the restore comes last, because it is often a person's own. */
 async function keysOf(takeover: Takeover, source: Job, { name, place }: SuspendedArchive): Promise<Credentials[]> {
   const secret: Credentials & { originals?: Record<string, Credentials> } = (await accessOf(takeover, source))
     .credentials
   const { originals, ...ofRestore } = secret
   const fits = place === undefined && ofRestore.sessionToken === undefined
-  return [takeover.credentials, fits ? ofRestore : undefined, originals?.[name]].filter((key) => key !== undefined)
+  return [takeover.credentials, originals?.[name], fits ? ofRestore : undefined].filter((key) => key !== undefined)
 }
 
 /** Resolves to what `use` gives for the first key that the store accepts. */
@@ -74,6 +75,8 @@ function adoption(takeover: Takeover, source: Job, archive: SuspendedArchive, na
     },
     run: async () => {
       const credentials = await withAnyKey(await keysOf(takeover, source, archive), async (key) => {
+        const sign = takeover.force === true ? undefined : await signOfOriginal(takeover, source, archive, key)
+        if (sign !== undefined) leave(`${sign}: ${forceAdvice}`)
         await testStore(takeover, { place, credentials: key }, settings, 'take over')
         return key
       }).catch((cause: unknown) => {
@@ -105,12 +108,25 @@ function lostArchives(jobs: readonly Job[]): Job[] {
   )
 }
 
+/** Makes this cluster the only writer of an archive whose job it has. */
+export async function claimAgain(takeover: Takeover, job: Job): Promise<void> {
+  const { place, credentials } = await accessOf(takeover, job)
+  const keys = [takeover.credentials, credentials].filter((key) => key !== undefined)
+  await withAnyKey(keys, async (key) => {
+    await testStore(takeover, { place, credentials: key }, archiveSpecOf(job), 'take over')
+    if (key !== credentials) await changeSpec(takeover, job, (spec) => spec, JSON.stringify(key))
+  })
+}
+
+/** Release 0.5.0 and `archive add --read-only` keep no settings, and default ones could prune the original's points. */
+function unknownSettings({ name, target }: Job): Step {
+  const check = async (): Promise<void> =>
+    leave(`the settings of ${target} are unknown, so it stays read-only: run "holdfast archive add" with a new prefix`)
+  return { subject: 'archive', name, text: '', check, run: check }
+}
+
 function retrieval(takeover: Takeover, job: Job): Step {
-  const run = async (): Promise<void> => {
-    const { place, credentials } = await accessOf(takeover, job)
-    const keys = [takeover.credentials, credentials].filter((key) => key !== undefined)
-    await withAnyKey(keys, (key) => testStore(takeover, { place, credentials: key }, archiveSpecOf(job), 'take over'))
-  }
+  const run = (): Promise<void> => claimAgain(takeover, job)
   return { subject: 'archive', name: job.name, text: `take back ${job.target} from the other cluster`, run }
 }
 
@@ -123,6 +139,8 @@ export function archiveSteps(takeover: Takeover, jobs: readonly Job[]): Step[] {
     names.add(name)
     return source ? adoption(takeover, source, archive, name) : []
   })
+  const own = jobs.filter(({ kind }) => kind === 'archive')
+  if (adoptions.length === 0 && own.every((job) => partialSpecOf(job).readOnly)) return own.map(unknownSettings)
   return [...adoptions, ...lostArchives(jobs).map((job) => retrieval(takeover, job))]
 }
 
@@ -136,30 +154,50 @@ async function hasPointAfter(files: ArchiveFiles, afterMs: number): Promise<bool
   return [...isLater.values()].includes(true)
 }
 
-/** What shows that another cluster still uses the archive. A store that fails shows nothing, and its step reports it. */
+async function isForeign({ store, signal }: Takeover, files: ArchiveFiles): Promise<boolean> {
+  try {
+    await checkOwner(files, await writerOf(store, signal))
+    return false
+  } catch (error) {
+    if (asStoreError(error, 'read the owner').code !== 'WRONG_CLUSTER') throw error
+    return true
+  }
+}
+
+/** What shows that the original still uses this archive. Rejects if the store fails. */
+async function signOfOriginal(
+  takeover: Takeover,
+  source: Job,
+  archive: SuspendedArchive,
+  credentials: Credentials,
+): Promise<string | undefined> {
+  if (archive.settings.readOnly) return undefined
+  const { place: sourcePlace, suspended } = archiveSpecOf(source)
+  const { place = sourcePlace } = archive
+  // The restore has listed only the archive that it read.
+  const sinceMs = Math.max(suspended?.newestStoredMs ?? 0, archive.place === undefined ? 0 : source.createdMs)
+  const isInUse = async (files: ArchiveFiles): Promise<boolean> =>
+    (await isForeign(takeover, files)) && (await hasPointAfter(files, sinceMs))
+  if (!(await withFiles(takeover, { place, credentials }, isInUse))) return undefined
+  return `${placeName(place)} has received a point since the restore began, so the original may still run and have newer data`
+}
+
+/** What shows that another cluster still uses an archive. A store that fails shows nothing, and its step is left. */
 export async function signOfOtherCluster(takeover: Takeover, jobs: readonly Job[]): Promise<string | undefined> {
-  const { clusterId } = await takeover.store.admin.status({ signal: takeover.signal })
-  const isForeign = (files: ArchiveFiles): Promise<boolean> =>
-    checkOwner(files, clusterId).then(
-      () => false,
-      (error: unknown) => asStoreError(error, 'read the owner').code === 'WRONG_CLUSTER',
-    )
   for (const job of lostArchives(jobs)) {
-    if (await withFiles(takeover, await accessOf(takeover, job), isForeign))
+    const access = await accessOf(takeover, job)
+    // Its last run has found another owner, so only an answer of the store says otherwise.
+    if (await withFiles(takeover, access, (files) => isForeign(takeover, files)).catch(() => true))
       return `another cluster has taken over archive ${quote(job.name)}, and may have replaced this one`
   }
-  const [source, suspended] = [sourceJobOf(jobs), suspendedOf(jobs)]
-  if (source === undefined || suspended === undefined || awaitedArchives(jobs).every(({ place }) => place))
-    return undefined
-  const isInUse = await withFiles(
-    takeover,
-    await accessOf(takeover, source),
-    async (files) =>
-      (await isForeign(files)) && (await hasPointAfter(files, suspended.newestStoredMs).catch(() => false)),
-  )
-  return isInUse
-    ? `${source.target} has received a point since the restore began, so the original may still run and have newer data`
-    : undefined
+  const source = sourceJobOf(jobs)
+  if (source === undefined) return undefined
+  for (const archive of awaitedArchives(jobs)) {
+    const keys = await keysOf(takeover, source, archive)
+    const sign = await withAnyKey(keys, (key) => signOfOriginal(takeover, source, archive, key)).catch(() => undefined)
+    if (sign !== undefined) return sign
+  }
+  return undefined
 }
 
 /** Forgets the archives once all are taken over. The read-only job goes too, once the archive's own job can do its work. */

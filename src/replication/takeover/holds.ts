@@ -7,6 +7,7 @@
 import { skewMaxMs } from '../../core/time/agreement.ts'
 import { sourceJobOf } from '../../model/archive/suspended.ts'
 import { quote } from '../../model/names.ts'
+import { expiresData } from '../../model/objects/bucket-config.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import type { DeletesStatus } from '../../sdk/api/admin-types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
@@ -31,12 +32,16 @@ async function storeTime(takeover: Takeover): Promise<number | undefined> {
   return undefined
 }
 
+async function isTimeConfirmed({ store, signal }: Takeover): Promise<boolean> {
+  const { clocks, confirmedMs } = await store.admin.clockStatus({ signal })
+  return clocks.some(({ timeMs }) => timeMs <= confirmedMs + skewMaxMs)
+}
+
 /** The clock of a new machine may be wrong, and would end locks. So the store's clock has to agree. */
 export async function clockSteps(takeover: Takeover, jobs: readonly Job[]): Promise<Step[]> {
   const { store, signal } = takeover
   if (sourceJobOf(jobs) === undefined) return []
-  const before = await store.admin.clockStatus({ signal })
-  if (before.clocks.some(({ timeMs }) => timeMs <= before.confirmedMs + skewMaxMs)) return []
+  if (await isTimeConfirmed(takeover)) return []
   const check = async (): Promise<void> => {
     const storeMs = await storeTime(takeover)
     const advice = 'check "holdfast clock status", then run "holdfast clock confirm --yes"'
@@ -59,10 +64,13 @@ async function reportedDeletes({ store, env, signal }: Takeover): Promise<Delete
 }
 
 /** The restore may have been made to undo a lifecycle rule, and it has brought that rule back too. */
-async function bucketWithDueData({ store, signal }: Takeover): Promise<string | undefined> {
+async function bucketWithDueData(takeover: Takeover): Promise<string | undefined> {
+  const { store, signal } = takeover
   for (const { name } of await store.buckets.list({ signal })) {
     const { lifecycle = [] } = (await store.buckets.get(name, { signal })).config
-    if (lifecycle.length === 0) continue
+    if (!lifecycle.some(expiresData)) continue
+    // The preview uses the confirmed time, and more is due once the time since the point is confirmed.
+    if (!(await isTimeConfirmed(takeover))) return name
     const { groups, isPartial } = await store.buckets.previewLifecycle(name, lifecycle, { signal })
     if (isPartial || groups.some(({ kind }) => kind === 'current' || kind === 'noncurrent')) return name
   }

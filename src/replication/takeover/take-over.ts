@@ -6,12 +6,13 @@
  */
 
 import { alertsVersion } from '../../model/alerts/targets.ts'
+import { partialSpecOf } from '../../model/archive/suspended.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { throwIfAborted, within } from '../../sdk/call/scope.ts'
 import type { S3Env } from '../s3/connection.ts'
-import { archiveSteps, retireSource, signOfOtherCluster } from './archives.ts'
+import { archiveSteps, claimAgain, forceAdvice, retireSource, signOfOtherCluster } from './archives.ts'
 import { clockSteps, deletesSteps } from './holds.ts'
 import { leave, type Step, type Takeover } from './step.ts'
 import type { TakeoverOptions, TakeoverReport, TakeoverStep } from './types.ts'
@@ -48,11 +49,16 @@ async function addressSteps({ store, signal, onWarning }: Takeover): Promise<Ste
   return [{ subject: 'address', name: '', text: `use ${names || "the original's setting"}`, run }]
 }
 
-function jobSteps({ store, signal }: Takeover, jobs: readonly Job[]): Step[] {
+function jobSteps(takeover: Takeover, jobs: readonly Job[]): Step[] {
+  const { store, signal } = takeover
   return jobs.flatMap((job) => {
     const { kind, name } = job
     if (job.isSuspended !== true || kind === 'archive-get') return []
-    const run = (): Promise<unknown> => store.admin.jobs.change(job, { paused: false }, { signal })
+    const run = async (): Promise<void> => {
+      // After a restore of the metadata, the original has the same cluster id.
+      if (partialSpecOf(job).readOnly === false) await claimAgain(takeover, job)
+      await store.admin.jobs.change(job, { paused: false }, { signal })
+    }
     return { subject: kind, name, text: resumptions[kind], run }
   })
 }
@@ -86,10 +92,8 @@ export function takeOverWith(store: Store, env: S3Env, options: TakeoverOptions 
     const takeover: Takeover = { ...options, store, env, signal }
     const { jobs } = await store.admin.jobs.list({ signal })
     const sign = await signOfOtherCluster(takeover, jobs)
-    if (sign !== undefined && !dryRun && options.force !== true) {
-      const advice = 'if this cluster is the one to keep, stop the other and add --force'
-      throw new StoreError('CONDITION_FAILED', `not done: ${sign}: ${advice}`)
-    }
+    if (sign !== undefined && !dryRun && options.force !== true)
+      throw new StoreError('CONDITION_FAILED', `not done: ${sign}: ${forceAdvice}`)
     if (sign !== undefined) options.onWarning?.(sign)
     const steps: TakeoverStep[] = []
     for (const step of await stepsOf(takeover, jobs)) steps.push(await perform(step, dryRun, signal))

@@ -3,9 +3,10 @@
 import { expect } from 'chai'
 import type { Rehearse } from '../../../src/archive/job/ports.ts'
 import { archiveRunner } from '../../../src/archive/job/runner.ts'
+import { isDiscarding } from '../../../src/core/archive/schedule.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { checkProposal } from '../../../src/meta/rpc/proposals.ts'
-import { archiveJobName, type ArchiveSpec, newArchiveJob } from '../../../src/model/archive/spec.ts'
+import { archiveJobName, type ArchiveSpec, archiveSpecOf, newArchiveJob } from '../../../src/model/archive/spec.ts'
 import { archiveStateOf } from '../../../src/model/archive/state.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { createArchives } from '../../../src/replication/archive/admin/archives.ts'
@@ -174,6 +175,12 @@ describe('the job of an archive', () => {
       expect([...files.stored.keys()].filter((name) => !name.startsWith('owners/'))).to.eql([])
       ;[files.put, hooks.beforePut] = [put, async () => undefined]
       expect((await archives.run({ wait: true }))?.state).to.equal('complete')
+      // A scheduled pruning has the same request number, and its failure must not give up a later point.
+      const job = await site.store.admin.jobs.get({ kind: 'archive', name: 'main' })
+      const { prune } = archiveStateOf(job).runs!
+      const failed = { ...prune!, failure: { code: 'UNAVAILABLE', message: '', count: 1 } } as const
+      expect(isDiscarding(archiveSpecOf(job), { runs: { prune: failed } })).to.equal(false)
+      expect(isDiscarding(archiveSpecOf(job), { runs: { prune: { ...failed, isUnanswered: true } } })).to.equal(true)
     }),
   )
 

@@ -45,6 +45,13 @@ describe('archive pruning', () => {
     assert.ok((await markedFiles(site.open())).has(old.name))
   })
 
+  it('archive rule 10: keeps the first whole point of a period beside a damaged one', async () => {
+    await site.point([])
+    const damagedPoints = { count: 1, ranges: [[1, 1]] } as const
+    await site.prune({ keep: [{ periodMs: dayMs, forMs: 30 * dayMs }], damagedPoints })
+    assert.deepEqual(await site.wholePoints(), ['p1', 'p2', 'p3'])
+  })
+
   it('marks a file again if its mark is damaged or dated in the future', async () => {
     await site.prune()
     damage('marks/')

@@ -12,41 +12,39 @@ const plain = { sizes: [{ bytes: 10 * gib }], hasLifecycleRules: false }
 
 describe('the space check of a restore', () => {
   const room = (device: number, gibs: number): Room => ({ device, roomBytes: gibs * gib })
-  const check =
-    (...disks: Room[]): (() => void) =>
-    () =>
-      checkSpace(totals, room(0, 1), disks, plain)
+  /** The verdict, or the refusal. */
+  const checked = (rooms: Room[], buckets: PointBuckets = plain, image = totals): Promise<string> =>
+    checkSpace(image, room(0, 1), rooms, async () => buckets).catch((error: Error) => error.message)
 
-  it('archive rule 4: needs a replica for each disk, up to three', () => {
-    expect(check(room(1, 11))).not.to.throw()
-    expect(check(room(1, 9))).to.throw(/for 1 replica,.*--refill later/)
-    expect(check(room(1, 100), room(2, 9))).to.throw('for 2 replicas')
-    expect(check(room(1, 8), room(2, 8), room(3, 8), room(4, 8))).not.to.throw()
+  it('archive rule 4: needs a replica for each disk, up to three', async () => {
+    expect(await checked([room(1, 11)])).to.equal('replicated')
+    expect(await checked([room(1, 9)])).to.match(/for 1 replica,.*--refill later/)
+    expect(await checked([room(1, 100), room(2, 9)])).to.include('for 2 replicas')
+    expect(await checked([room(1, 8), room(2, 8), room(3, 8), room(4, 8)])).to.equal('replicated')
   })
 
-  it('counts the buckets with a policy as coded, if the disks can hold their stripes', () => {
+  it('counts the buckets with a policy as coded, if the disks can hold their stripes', async () => {
     const disks = (count: number, gibs: number): Room[] => Array.from({ length: count }, (_, i) => room(i + 1, gibs))
     const coded = { sizes: [{ bytes: 10 * gib, scheme: { k: 4, m: 2 } }], hasLifecycleRules: false }
-    const checked = (rooms: Room[], buckets: PointBuckets): string => checkSpace(totals, room(0, 1), rooms, buckets)
-    expect(checked(disks(6, 6), coded)).to.equal('replicated')
-    expect(checked(disks(6, 2.6), coded)).to.equal('coded')
-    expect(() => checked(disks(6, 2.4), coded)).to.throw('needs 15 GiB with erasure coding')
-    expect(() => checked([...disks(5, 5), room(6, 2)], coded)).to.throw('with erasure coding')
-    expect(() => checked(disks(5, 5), coded)).to.throw('for 3 replicas')
+    expect(await checked(disks(6, 6), coded)).to.equal('replicated')
+    expect(await checked(disks(6, 2.6), coded)).to.equal('coded')
+    expect(await checked(disks(6, 2.4), coded)).to.include('needs 15 GiB with erasure coding')
+    expect(await checked([...disks(5, 5), room(6, 2)], coded)).to.include('with erasure coding')
+    expect(await checked(disks(5, 5), coded)).to.include('for 3 replicas')
     const half = { ...coded, sizes: [...coded.sizes, ...plain.sizes] }
-    expect(checked(disks(6, 3.8), half)).to.equal('coded')
-    expect(() => checked(disks(6, 3.7), half)).to.throw('with erasure coding')
-    expect(() => checked(disks(6, 2.6), { ...coded, hasLifecycleRules: true })).to.throw('check the rules')
+    expect(await checked(disks(6, 3.8), half)).to.equal('coded')
+    expect(await checked(disks(6, 3.7), half)).to.include('with erasure coding')
+    expect(await checked(disks(6, 2.6), { ...coded, hasLifecycleRules: true })).to.include('check the rules')
   })
 
-  it('counts a shared filesystem once', () => {
-    expect(check(room(1, 15), room(1, 15))).to.throw('for 2 replicas')
-    expect(check(room(1, 21), room(1, 21))).not.to.throw()
+  it('counts a shared filesystem once', async () => {
+    expect(await checked([room(1, 15), room(1, 15)])).to.include('for 2 replicas')
+    expect(await checked([room(1, 21), room(1, 21)])).to.equal('replicated')
   })
 
-  it('checks only the data directory if the refill comes later', () => {
-    expect(check()).not.to.throw()
-    expect(() => checkSpace({ ...totals, objects: 1e8 }, room(0, 1), [], plain)).to.throw('give another --data')
+  it('checks only the data directory if the refill comes later', async () => {
+    expect(await checked([])).to.equal('replicated')
+    expect(await checked([], plain, { ...totals, objects: 1e8 })).to.include('give another --data')
   })
 })
 

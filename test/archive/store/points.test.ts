@@ -102,6 +102,12 @@ describe("an archive's points and packs", () => {
     expect(() => choosePoint(foreign)).to.throw(writing().keyCheck)
     await addPoint(open([newer]), 4, chunks, writing(newer))
     const later = await open().points()
+    const justBefore = {
+      ...later,
+      unreadable: later.unreadable.flatMap((one) => (one.keyCheck ? { ...one, storedMs: 9e12 } : [])),
+    }
+    expect(choosePoint(justBefore, 8e12).id).to.equal('p2')
+    expect(() => choosePoint(justBefore, 8e12, true)).to.throw('wrong master key')
     expect(() => choosePoint(later)).to.throw(/wrong master key: point p4 .* --point p2/)
   })
 

@@ -29,7 +29,11 @@ describe("an archive's files in an S3 store", () => {
   const files = (): ArchiveFiles => s3ArchiveFiles(connect(), 'safe', 'site/', signal)
   const open = (): Archive => openArchive(env, { files: files(), masterKeys: [masterKey] })
   const probe = (changes: Partial<ProbeOptions> = {}): ReturnType<typeof probeStore> =>
-    probeStore(connect(), { bucket: 'safe', prefix: 'site/', clusterId: 'one', lockMs: 0, ...changes }, signal)
+    probeStore(
+      connect(),
+      { bucket: 'safe', prefix: 'site/', writer: { clusterId: 'one', incarnation: 1 }, lockMs: 0, ...changes },
+      signal,
+    )
   const keys = (): string[] => bucket.versions().map(({ key }) => key)
   const setRule = (rule: string, status = 'Enabled'): void => {
     bucket.settings.set(
@@ -128,10 +132,14 @@ describe("an archive's files in an S3 store", () => {
     const foreign = ['site/owners/list.txt', 'site/probes/mars', 'site/readme']
     for (const key of foreign) bucket.put(key, Buffer.from('theirs'), { modifiedMs: 0 })
     await probe()
-    expect((await failureOf(probe({ clusterId: 'another' }))).code).to.equal('WRONG_CLUSTER')
+    expect((await failureOf(probe({ writer: { clusterId: 'another', incarnation: 1 } }))).code).to.equal(
+      'WRONG_CLUSTER',
+    )
     expect(keys()).to.have.members([...foreign, 'site/owners/one.owner'])
     bucket.delete('site/owners/one.owner')
-    const claims = await Promise.allSettled(['a', 'b'].map((id) => claimArchive(files(), id)))
+    const claims = await Promise.allSettled(
+      ['a', 'b'].map((id) => claimArchive(files(), { clusterId: id, incarnation: 1 })),
+    )
     expect(claims.map(({ status }) => status)).to.have.members(['fulfilled', 'rejected'])
   })
 

@@ -1,7 +1,7 @@
 /** Two clusters of one machine in virtual time: the original, and one that is restored from its archive. */
 
 import { restorePoint } from '../../../src/archive/restore/restore-point.ts'
-import { newSourceJob } from '../../../src/archive/restore/source-job.ts'
+import { newestSpecs, newSourceJob } from '../../../src/archive/restore/source-job.ts'
 import { openArchive } from '../../../src/archive/store/open.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { type ArchiveAccess, type ArchiveSettings, newArchiveJob } from '../../../src/model/archive/spec.ts'
@@ -84,7 +84,9 @@ export class Clusters extends SimRun {
     const options = { archive, point, node: meta.host.id, addresses: restored.meta, replicas: 1, signal }
     const { archives } = await restorePoint(this.#env, meta.stores(this.#env.entropy), options)
     await restored.start()
-    await restored.store.admin.jobs.create(newSourceJob({ ...list, access, point }, archives))
+    await restored.store.admin.jobs.create(
+      newSourceJob({ ...list, access, point }, archives, await newestSpecs(archive, list)),
+    )
     archiverHost(restored, 0, this.s3, nodeCrypto).start()
     await this.sleep(3000)
   }

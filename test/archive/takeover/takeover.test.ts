@@ -1,6 +1,7 @@
 /** A cluster that was restored from the archive replaces the original. */
 
 import { expect } from 'chai'
+import { newArchiveJob } from '../../../src/model/archive/spec.ts'
 import { deletesSteps } from '../../../src/replication/takeover/holds.ts'
 import type { Takeover } from '../../../src/replication/takeover/step.ts'
 import { failureOf } from '../../support/outcomes.ts'
@@ -120,6 +121,47 @@ describe('a takeover', () => {
   )
 
   it(
+    'notices a running original although the key of the restore has expired, or the store fails at first',
+    onClusters(async (clusters) => {
+      const { s3 } = clusters
+      await clusters.addArchive('main', 'vault')
+      const credentials = { accessKeyId: 'expired', secretAccessKey: 'secret' }
+      await clusters.restore(await clusters.makePoint(), { ...clusters.access(), credentials })
+      clusters.originalsArchiver.start()
+      await clusters.makePoint()
+      expect((await failureOf(clusters.takeOver())).message).to.include('the original may still run')
+      let listings = 0
+      s3.intercept = ({ query }) =>
+        query.get('prefix') === 'points/' && listings++ === 0 ? { kind: 'refuse', status: 400, code: 'Odd' } : undefined
+      expect((await clusters.takeOver())[0]).to.match(/^left archive main: .*the original may still run/)
+    }),
+  )
+
+  it(
+    'archive rule 12: keeps the points by the stronger of the settings at the point and the newest ones',
+    onClusters(async (clusters) => {
+      const rule = (periodDays: number, days: number) => ({ periodMs: periodDays * dayMs, forMs: days * dayMs })
+      await clusters.addArchive('main', 'vault', { keep: [rule(0, 3), rule(1, 30)] })
+      const earlier = await clusters.makePoint()
+      await clusters.archivesOf(clusters.original).set({ keep: [rule(0, 1), rule(1, 365)] })
+      await clusters.makePoint()
+      await clusters.restore(earlier)
+      await clusters.takeOver()
+      const [main] = await clusters.archivesOf(clusters.restored).status()
+      expect(main?.settings.keep).to.eql([rule(0, 3), rule(1, 365)])
+    }),
+  )
+
+  it(
+    'says that it cannot continue an archive whose settings are unknown',
+    onClusters(async (clusters) => {
+      const { original } = clusters
+      await original.store.admin.jobs.create(newArchiveJob('source', clusters.access(), { readOnly: true }))
+      expect(await clusters.takeOver({}, original)).to.match(/^left archive source: .*archive add/)
+    }),
+  )
+
+  it(
     "tries the original's key, and leaves an archive that no key opens for the next call",
     onClusters(async (clusters) => {
       const { s3, restored } = clusters
@@ -142,16 +184,22 @@ describe('a takeover', () => {
       await original.store.put('photos', 'a', content, { replicas: 1 })
       await clusters.addArchive('main', 'vault')
       await clusters.restore(await clusters.makePoint())
-      const lifecycle = [{ id: 'wrong', enabled: true, filter: {}, expireAtMs: dayMs }]
+      const expiring = (expireAtMs: number) => [{ id: 'wrong', enabled: true, filter: {}, expireAtMs }]
+      const lifecycle = expiring(dayMs)
       await restored.store.buckets.configure('photos', { lifecycle })
       clusters.s3.skewMs = -300_000
       const [, clock, deletes] = await clusters.takeOver()
       expect(clock).to.match(/^left clock: .*differs/)
       expect(deletes).to.match(/^left deletes: .*bucket "photos"/)
       expect(await (await restored.store.get('photos', 'a')).bytes()).to.eql(content)
+      // Nothing is due at the confirmed time, but the true time is unknown.
+      await restored.store.buckets.configure('photos', { lifecycle: expiring(40_000 * dayMs) })
+      expect(headsOf(await clusters.takeOver())).to.eql(['left clock', 'left deletes'])
+      await restored.store.buckets.configure('photos', { lifecycle })
       clusters.s3.skewMs = 0
-      await restored.store.buckets.configure('photos', { lifecycle: null })
-      expect(headsOf(await clusters.takeOver())).to.eql(['done clock', 'done deletes'])
+      expect(headsOf(await clusters.takeOver())).to.eql(['done clock', 'left deletes'])
+      await restored.store.buckets.configure('photos', { lifecycle: expiring(40_000 * dayMs) })
+      expect(headsOf(await clusters.takeOver())).to.eql(['done deletes'])
     }),
   )
 

@@ -38,7 +38,11 @@ for (const [program, start] of Object.entries({ minio: startMinio, garage: start
     const open = (bucket: string): Archive =>
       openArchive(env, { files: s3ArchiveFiles(connection, bucket, prefix, signal), masterKeys: [masterKey] })
     const probe = (changes: Partial<ProbeOptions>, through = connection): Promise<unknown> =>
-      probeStore(through, { bucket: 'plain', prefix, clusterId: 'one', lockMs: 0, ...changes }, signal)
+      probeStore(
+        through,
+        { bucket: 'plain', prefix, writer: { clusterId: 'one', incarnation: 1 }, lockMs: 0, ...changes },
+        signal,
+      )
 
     before(async function () {
       this.timeout(60_000)
@@ -87,7 +91,7 @@ for (const [program, start] of Object.entries({ minio: startMinio, garage: start
       const wrong = new S3Connection(s3Env, { ...peer, credentials: { ...peer.credentials, secretAccessKey: 'wrong' } })
       expect((await failureOf(probe({}, wrong).finally(() => wrong.close()))).code).to.equal('UNAUTHENTICATED')
       expect((await failureOf(probe({ bucket: 'absent' }))).details.reason).to.equal('no-bucket')
-      expect((await failureOf(probe({ clusterId: 'two' }))).code).to.equal('WRONG_CLUSTER')
+      expect((await failureOf(probe({ writer: { clusterId: 'two', incarnation: 1 } }))).code).to.equal('WRONG_CLUSTER')
       expect((await failureOf(probe({ lockMs: hourMs }))).message).to.include('--lock needs object lock')
       const Rules = [{ ID: 'tidy', Status: 'Enabled' as const, Filter: { Prefix: 'old/' }, Expiration: { Days: 9 } }]
       await peer.client.send(

@@ -81,6 +81,11 @@ export const archive: readonly Mutant[] = [
   mutant('archive rule 12: release 0.5.0 keeps the archive', owner, owners, ['id !== clusterId &&', 'false &&']),
   mutant('archive rule 12: a locked owner file wins', owner, owners, ['(last ?? oldest)', '(oldest ?? last)']),
   mutant('archive rule 12: a task outlasts another owner', owner, owners, ['now.takeover !== found.takeover', 'false']),
+  mutant('archive rule 12: the original shares the id', owner, owners, ['incarnation <= writer.incarnation', 'true']),
+  mutant('archive rule 13: a later confirmation expires objects', holds, takeover, [
+    '!(await isTimeConfirmed(takeover))',
+    'false',
+  ]),
   mutant('archive rule 13: later changes are given up', holds, takeover, ['evidence !== undefined', 'false']),
   mutant('archive rule 13: unknown data is deleted', holds, takeover, ['unknownReplicas > 0', 'false']),
   mutant('archive rule 13: restored objects expire', holds, takeover, ['bucket !== undefined', 'false']),

@@ -7,9 +7,9 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { bucketsIn } from '../../../archive/image/buckets.ts'
+import { bucketsIn, type PointBuckets } from '../../../archive/image/buckets.ts'
 import { type RestoredPoint, restorePoint } from '../../../archive/restore/restore-point.ts'
-import { newSourceJob } from '../../../archive/restore/source-job.ts'
+import { newestSpecs, newSourceJob } from '../../../archive/restore/source-job.ts'
 import { checkSpace, replicasOn, type Room } from '../../../archive/restore/space.ts'
 import type { Archive, ArchiveEnv, ListedPoint, PointList } from '../../../archive/types.ts'
 import type { CertificateAndKey } from '../../../drivers/tls/issue.ts'
@@ -74,13 +74,13 @@ async function joinRestored(
   await joinOwnCluster(setup, { authority, metaId }, async (store) => {
     if (!restored.hasAdminKey)
       warn(`added the users ${await addAdministrator(store, setup, authority)}, because the servers need an admin key`)
-    const job = newSourceJob(source, restored.archives)
+    const job = newSourceJob(source, restored.archives, await newestSpecs(archive, source))
     await store.admin.jobs.create(job, { signal })
     if (!source.refillsNow) await store.admin.jobs.change(job, { paused: true }, { signal })
     if (!needsCoding) return
-    // The disks are empty and no bucket has a lifecycle rule, so the hold protects nothing.
+    // The disks are empty and no lifecycle rule expires data, so the hold protects nothing.
     await store.admin.deletes.resume({ signal })
-    warn('the data fits only with erasure coding, so deletes are not held. No bucket has a lifecycle rule')
+    warn('the data fits only with erasure coding, so deletes are not held. No lifecycle rule expires data')
   })
 }
 
@@ -94,8 +94,8 @@ export async function loadPoint(checked: CheckedStart, source: Source): Promise<
   try {
     await inEmptyDirectory(state, setup, { unfinished: 'archive' }, async () => {
       const rooms = source.refillsNow ? await Promise.all(disks.map((path) => roomOf(env, path))) : []
-      const buckets = await bucketsIn(source.archive.table(point.records))
-      const needsCoding = checkSpace(point.image, await roomOf(env, dir), rooms, buckets) === 'coded'
+      const buckets = (): Promise<PointBuckets> => bucketsIn(source.archive.table(point.records))
+      const needsCoding = (await checkSpace(point.image, await roomOf(env, dir), rooms, buckets)) === 'coded'
       const node = `${setup.request.name.slice(0, 56)}-${randomBytes(3).toString('hex')}`
       const addresses = [addressOf(layout.addresses.host, layout.addresses.port)]
       const options = { ...source, node, addresses, replicas: replicasOn(disks.length) }

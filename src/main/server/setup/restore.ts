@@ -33,6 +33,7 @@ import { typedCommand } from '../../process/typed-command.ts'
 import type { Start } from '../../service/command.ts'
 import { Supervisor } from '../../supervisor/supervisor.ts'
 import { followLinks } from '../../node/disks/disk-paths.ts'
+import { makeRoomToStart } from '../checks/ballast.ts'
 import { lockDirectory } from '../checks/directory-lock.ts'
 import { type CheckedStart, checkStart } from '../checks/start.ts'
 import { type Layout, metaDirectory } from '../child-arguments.ts'
@@ -147,6 +148,7 @@ export async function restoreCluster(start: Start, environment: NodeJS.ProcessEn
   const isPaused = await pauseServer(dir, named !== undefined, signal)
   // A server that waits keeps its lock.
   if (!isPaused) await lockDirectory(await followLinks(dir))
+  await makeRoomToStart(dir)
   const checked = await checkStart(values, environment)
   if (checked.state.current.unfinished === 'archive') throw interrupted(dir, 'archive')
   becomeOwner(join(dir, 'security'))

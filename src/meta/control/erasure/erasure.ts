@@ -107,6 +107,12 @@ export class Erasure {
     return this.#maker.copyTarget(chunk)
   }
 
+  /** The data of a bucket with a policy that stays replicated. A lower bound, which never waits for a walk. */
+  skippedBytes(bucket: number): number {
+    const work = this.#conversion.buckets.get(bucket)
+    return work === undefined ? 0 : this.#surveys.skippedBytes(work)
+  }
+
   /** What is left to convert in the bucket. */
   async survey(bucket: number): Promise<ErasureSurvey> {
     const context = this.#context

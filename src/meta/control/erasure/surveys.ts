@@ -49,6 +49,14 @@ export class Surveys {
     return { pendingBytes, youngBytes, skipped, surveyedMs: startedMs, isComplete, blocked }
   }
 
+  /** The data that stays replicated, as far as it is counted. It starts the count if there has been none. */
+  skippedBytes(work: BucketWork): number {
+    const surveys = this.#surveysOf(work)
+    if (surveys.running === undefined) this.#parts.context.run('survey a bucket', () => surveys.walks.run())
+    const { skipped = [] } = surveys.complete ?? surveys.running ?? {}
+    return skipped.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+
   #withinBudget(walking: Promise<void>): Promise<void> {
     return withTimeout(this.#parts.context, freshMs, walking, () => undefined)
   }

@@ -13,6 +13,7 @@ export async function restoreObstacle(
   context: LeaderContext,
   topology: Topology,
   usage: GarbageUsage,
+  skippedBytes: (bucket: number) => number,
 ): Promise<string> {
   const { chunks = 0, totalBytes = 0 } = context.points.records.get(refillTotalsKey, refillTotalsRecord) ?? {}
   const usable = chunks === 0 ? undefined : await usableSpace(context, topology, usage, true)
@@ -21,7 +22,7 @@ export async function restoreObstacle(
   const sums = { all: 0, coded: 0 }
   for (const { name, record } of await context.queries.buckets('', bucketsMax)) {
     sums.all += record.bytes
-    if (usable.erasure?.buckets?.includes(name) === true) sums.coded += record.bytes
+    if (usable.erasure?.buckets?.includes(name) === true) sums.coded += record.bytes - skippedBytes(record.number)
   }
   // Copies share their chunks, so the buckets give only the share of each kind.
   const codedShare = sums.coded / Math.max(1, sums.all)

@@ -69,7 +69,7 @@ export interface StatusSources {
   readonly tolerance: ToleranceReport
   readonly space: SpaceReport
   readonly overdue: OverdueWork
-  readonly erasure: Pick<Erasure, 'findings'>
+  readonly erasure: Pick<Erasure, 'findings' | 'skippedBytes'>
   readonly work: LongWork
   /** True when every chunk's spread was checked since the term began and since the failure domains last changed. */
   readonly sawAll: () => boolean
@@ -106,7 +106,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
   const unfinished = checkingCodes(sources.checks, checking, total)
   const unchecked = total === 0 || sources.sawAll() ? [] : uncheckedCodes(sources.topology)
   const overdue = sources.overdue.findings()
-  const restoreObstacle = await sources.space.restoreObstacle()
+  const restoreObstacle = await sources.space.restoreObstacle((bucket) => sources.erasure.skippedBytes(bucket))
   const backlog = sources.erasure.findings()
   const codes = [
     ...outdatedCodes(sources, context.incarnation, context.points.machines().length > 0),

@@ -85,8 +85,8 @@ export class SpaceReport {
   }
 
   /** Why a restore from the archive cannot finish. Empty if it can. */
-  restoreObstacle(): Promise<string> {
-    return restoreObstacle(this.#context, this.#topology, this.#usage)
+  restoreObstacle(skippedBytes: (bucket: number) => number): Promise<string> {
+    return restoreObstacle(this.#context, this.#topology, this.#usage, skippedBytes)
   }
 
   /** A full disk refuses no put if a claim would yield to that put. */

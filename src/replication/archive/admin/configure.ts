@@ -22,7 +22,7 @@ import type { ClusterStatus } from '../../../sdk/api/admin-types.ts'
 import { createPairedJob } from '../../jobs/create.ts'
 import { S3Connection } from '../../s3/connection.ts'
 import { s3ArchiveFiles } from '../files.ts'
-import { ownerFileName } from '../owner.ts'
+import { ownerFileName, writerOf } from '../owner.ts'
 import { probeStore } from '../probe.ts'
 import { changeSpec, type Operator, requireWritable } from './operator.ts'
 import type { ArchiveChange, NewArchive } from './types.ts'
@@ -105,11 +105,11 @@ export async function testStore(
       for await (const _file of s3ArchiveFiles(connection, bucket, prefix, signal).list(folders.points)) return
       throw new StoreError('NOT_FOUND', `${placeName(place)} holds no point: check the bucket and the prefix`)
     }
-    const { clusterId } = await store.admin.status({ signal })
+    const writer = await writerOf(store, signal)
     const takesOver = claim === 'take over'
-    const { warnings } = await probeStore(connection, { bucket, prefix, clusterId, lockMs, takesOver }, signal)
+    const { warnings } = await probeStore(connection, { bucket, prefix, writer, lockMs, takesOver }, signal)
     // A gateway can have any name. But then the file that the test has just written is in this cluster.
-    const here = await store.head(bucket, prefix + ownerFileName(clusterId), { signal }).catch(() => undefined)
+    const here = await store.head(bucket, prefix + ownerFileName(writer.clusterId), { signal }).catch(() => undefined)
     if (here !== undefined) invalid(`${placeName(place)} is in this cluster: use a store that outlives it`)
     for (const warning of warnings) onWarning?.(warning)
   } finally {

@@ -16,6 +16,8 @@ export interface GroupFacts<F> {
   readonly attempts: number
   readonly sinceMs: number
   readonly readyMs: number
+  /** When the backoff of a failed copy ends. `readyMs` is later while the chunk also waits for a node. */
+  readonly backoffMs?: number
   readonly facts: F
   /** Equal for chunks with equal `facts`. */
   readonly kind: string
@@ -37,6 +39,7 @@ const spareIds = 64
 
 export class RepairGroup<F> implements GroupView<F> {
   readonly attempts: number
+  readonly backoffMs: number
   readonly sinceMs: number
   readonly facts: F
   readonly kind: string
@@ -55,6 +58,7 @@ export class RepairGroup<F> implements GroupView<F> {
   constructor(from: GroupFacts<F>, has: (chunk: ChunkId, group: RepairGroup<F>) => boolean) {
     this.class = from.class
     this.attempts = from.attempts
+    this.backoffMs = from.backoffMs ?? 0
     this.sinceMs = from.sinceMs
     this.readyMs = from.readyMs
     this.facts = from.facts

@@ -232,10 +232,10 @@ export class RepairQueue<P extends CopyPlan, F> {
     const attempts = known?.attempts ?? 0
     const sinceMs = known === undefined ? entry.sinceMs : Math.min(entry.sinceMs, known.sinceMs)
     // A retry backoff survives an update, unless the class changed.
-    const backoffMs = known !== undefined && attempts > 0 && known.class === entry.class ? known.readyMs : 0
+    const backoffMs = known?.class === entry.class ? known.backoffMs : 0
     const readyMs = Math.max(entry.readyMs, backoffMs)
     // No spread here: it would cost more than the rest of this method.
-    const wanted = { class: entry.class, attempts, sinceMs, readyMs, facts: entry.facts, kind: entry.kind }
+    const wanted = { class: entry.class, attempts, sinceMs, readyMs, backoffMs, facts: entry.facts, kind: entry.kind }
     const group = this.#groupLike(wanted)
     // A chunk that was parked alone is in a closed group, so an update moves it and retries it.
     if (known !== undefined && group === known) return
@@ -264,10 +264,11 @@ export class RepairQueue<P extends CopyPlan, F> {
   reclassify(judge: (like: GroupFacts<F>) => Pick<GroupFacts<F>, 'class' | 'readyMs'> | undefined): void {
     for (const group of this.#allGroups()) {
       const now = judge(group)
+      if (now === undefined) continue
       // A retry backoff is kept.
-      const isEarlier =
-        now !== undefined && group.state === 'waiting' && group.attempts === 0 && now.readyMs < group.readyMs
-      if (now !== undefined && (now.class !== group.class || isEarlier)) this.#again(group, now)
+      const readyMs = Math.max(now.readyMs, group.backoffMs)
+      if (now.class !== group.class) this.#again(group, now)
+      else if (group.state === 'waiting' && readyMs < group.readyMs) this.#again(group, { class: now.class, readyMs })
     }
   }
 
@@ -342,7 +343,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#where.delete(chunk)
     this.#count(item.class, -1)
     if (retryMs !== undefined) {
-      const again = { ...item, attempts: item.attempts + 1, readyMs: retryMs }
+      const again = { ...item, attempts: item.attempts + 1, readyMs: retryMs, backoffMs: retryMs }
       this.#add(chunk, again, this.#groupLike(again))
     }
   }

@@ -333,6 +333,20 @@ describe('repair queue', () => {
     expect(queue.start(500, plan)).to.have.length(1)
   })
 
+  it('ends a wait for a node at the backoff, also for a chunk whose copy has failed', () => {
+    for (const endWait of ['put', 'reclassify'] as const) {
+      const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)
+      queue.put(1, entry('degraded', fromAToB))
+      queue.start(0, plan)
+      queue.finish(1, 500)
+      queue.put(1, entry('degraded', fromAToB, 0, 300_000))
+      if (endWait === 'put') queue.put(1, entry('degraded', fromAToB))
+      else queue.reclassify(() => ({ class: 'degraded', readyMs: 0 }))
+      expect(queue.start(499, plan), endWait).to.deep.equal([])
+      expect(queue.start(500, plan), endWait).to.have.length(1)
+    }
+  })
+
   it('evicts items of a lower class when full, and reports it', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 18)
     const put = (chunk: number, of: RepairClass): void => queue.put(chunk, entry(of, fromAToB))

@@ -32,10 +32,9 @@ for (const scheme of ['4+2', undefined]) {
     const mounted: SmallFilesystem[] = []
     const disks = new Map<TestMachine, SmallFilesystem[]>()
     let site: ArchiveSite
-    after(() => Promise.all(units.map((unit) => unit.stop())))
+    after(() => Promise.all([...units, site?.peer].map((unit) => unit?.stop())))
     const machine = testMachines()
     after(async () => {
-      await site?.peer.stop()
       for (const filesystem of mounted) await filesystem.remove()
     })
     let [a, b, c] = [] as unknown as [TestMachine, TestMachine, TestMachine]

@@ -7,6 +7,7 @@
 
 import type { DiskAction, DiskChange, PathToOpen } from '../../../model/disks/changes.ts'
 import { diskCommand, diskName } from '../../../model/disks/name.ts'
+import { showBytes } from '../../../model/disks/space.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -202,7 +203,7 @@ class DiskOperation {
     const { stuck, lessSpread, fewerZones, moveBytes, roomBytes } = await this.#disks.impact(disk, 'drain')
     const problems = [
       stuck > 0 && `no other disk can take the replicas of ${chunksText(stuck)}`,
-      roomBytes < moveBytes && 'the other disks lack the space for its data',
+      roomBytes < moveBytes && `the other disks lack the space for ${showBytes(moveBytes - roomBytes)} of its data`,
       lessSpread + fewerZones > 0 && 'some chunks would be on fewer machines or zones',
       others.length < topology.limited(2) &&
         'puts would stop until you add a disk or run "holdfast defaults set --lower-replicas"',

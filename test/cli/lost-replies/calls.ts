@@ -35,6 +35,7 @@ export const readingCalls: ReadonlySet<string> = new Set<SessionCall>([
   'bucketUsage',
   'userUsage',
   'listRequestLimits',
+  'listRefusals',
   'scrubStatus',
   'repairStatus',
   'whyChunk',

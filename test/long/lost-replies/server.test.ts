@@ -5,6 +5,7 @@
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'chai'
+import { addCertCommands } from '../../../src/main/certs/cert-commands.ts'
 import { changingCalls, serverCalls } from '../../cli/lost-replies/calls.ts'
 import { testAuthority } from '../../support/certificates.ts'
 import { firstReplies } from '../../support/clients/lost-replies.ts'
@@ -25,7 +26,11 @@ describe('long: commands on servers whose replies are lost', () => {
   )
 
   async function change(line: string): Promise<string> {
-    const { code, out, err } = await runHoldfast([...line.split(' '), '--dir', machine('a').dir], { connect })
+    const { code, out, err } = await runHoldfast(
+      [...line.split(' '), '--dir', machine('a').dir],
+      { connect },
+      addCertCommands,
+    )
     expect(code, `${line}: ${out}${err}`).to.equal(0)
     return out
   }

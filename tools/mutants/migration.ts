@@ -5,6 +5,7 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 const rules: Finder = { by: 'test', file: 'test/replication/migration/rules.slow.test.js' }
 const sources: Finder = { by: 'test', file: 'test/replication/migration/sources.slow.test.js' }
 const evidence: Finder = { by: 'test', file: 'test/replication/migration/evidence.slow.test.js' }
+const checksums: Finder = { by: 'test', file: 'test/replication/migration/checksums.slow.test.js' }
 const listing = 'replication/migration/listing/complete.js'
 const source = 'replication/migration/source.js'
 const steps = 'replication/migration/pass/steps.js'
@@ -17,6 +18,10 @@ export const migration: readonly Mutant[] = [
   mutant('migration: an ETag is taken on trust', 'core/migration/etags.js', rules, [
     'etag.toLowerCase() === computed',
     'true',
+  ]),
+  mutant('migration: a checksum is taken on trust', 'replication/migration/pass/reading.js', checksums, [
+    'contradicts(stated, { pieces, parts, sumOf })',
+    'false',
   ]),
   mutant('migration: parts are committed unchecked', copy, rules, ['beforeCommit: check', 'beforeCommit: undefined']),
   mutant('migration: a second read may differ', 'replication/migration/pass/reading.js', rules, [

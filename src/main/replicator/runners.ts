@@ -41,6 +41,7 @@ export function runnersOf(
     migration: migrationRunner({
       crypto: nodeCrypto,
       openHttp: openHttpClient,
+      digests: async () => (await import('../../drivers/digests/digests.ts')).createDigests(),
       largeBodies: hashing && { hashing, free: freePiece },
     }),
   }

@@ -1,5 +1,6 @@
 /** Runs the job of a migration: one pass after another, until an operator finishes or cancels it. */
 
+import type { CreateDigest } from '../../ports/compute/digests.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { afterPass, isAnswered, nextPass } from '../../core/migration/passes.ts'
 import { asStoreError, type ErrorCode } from '../../model/errors.ts'
@@ -44,7 +45,11 @@ class MigrationRun {
     this.#state = stateOf(run.job)
   }
 
-  async run(reader: S3Reader, drivers: Pick<PassParts, 'crypto' | 'largeBodies'>, shares: Semaphore): Promise<void> {
+  async run(
+    reader: S3Reader,
+    drivers: Pick<PassParts, 'crypto' | 'createDigest' | 'largeBodies'>,
+    shares: Semaphore,
+  ): Promise<void> {
     const { env, store, job, generation, signal } = this.#run
     const spec = this.#spec
     try {
@@ -113,16 +118,18 @@ class MigrationRun {
   }
 }
 
-type Drivers = Pick<S3Env, 'crypto' | 'openHttp'> & Pick<PassParts, 'largeBodies'>
+type Drivers = Pick<S3Env, 'crypto' | 'openHttp'> &
+  Pick<PassParts, 'largeBodies'> & { readonly digests?: (() => Promise<CreateDigest>) | undefined }
 
-export function migrationRunner({ crypto, openHttp, largeBodies }: Drivers): JobRunner {
+export function migrationRunner({ crypto, openHttp, largeBodies, digests }: Drivers): JobRunner {
   const shares = new Semaphore(sharesInAll)
   return async (run) => {
     const { env, job, secret } = run
     const migration = new MigrationRun(run, await ParkedNotes.load(run))
     const s3 = { clock: env.clock, entropy: env.entropy, crypto, openHttp }
+    const createDigest = await digests?.()
     await withReader(s3, specOf(job).source, credentialsOf(job, secret), (reader) =>
-      migration.run(reader, { crypto, largeBodies }, shares),
+      migration.run(reader, { crypto, createDigest, largeBodies }, shares),
     )
   }
 }

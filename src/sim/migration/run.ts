@@ -2,6 +2,7 @@
 
 import type { Env } from '../../ports/env.ts'
 import type { OpenHttpClient } from '../../ports/http/client.ts'
+import type { CreateDigest } from '../../ports/compute/digests.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { Supervisor } from '../../replication/jobs/supervisor.ts'
@@ -50,6 +51,8 @@ export abstract class MigrationRun extends SimRun implements SimContext {
   readonly store: Store
   readonly bucket = 'copy'
   defect: ListingDefect | undefined
+  /** Set it before the replicator starts. Without it, stated checksums are not verified. */
+  digests: (() => Promise<CreateDigest>) | undefined
   readonly #openHttp: OpenHttpClient
   readonly #storages: readonly RealStorageHost[]
   readonly #meta: readonly string[]
@@ -87,7 +90,10 @@ export abstract class MigrationRun extends SimRun implements SimContext {
     // A rule closes its client, and the process has one network.
     const net = { call: env.net.call.bind(env.net), open: env.net.open.bind(env.net), close: async () => {} }
     const connect = (): Store => createClient({ ...env, net }, { meta: this.#meta, chunkBytes })
-    const runners = { migration: migrationRunner(drivers), replication: offsiteRunner(drivers, connect) }
+    const runners = {
+      migration: migrationRunner({ ...drivers, digests: this.digests }),
+      replication: offsiteRunner(drivers, connect),
+    }
     const store = createClient(env, { meta: this.#meta, chunkBytes })
     const supervisor = new Supervisor({ env, store, holder: 'replicator', runners })
     return { stopped: false, done: 0, trouble: '', run: () => supervisor.run(new AbortController().signal) }

@@ -1,12 +1,15 @@
 /** Uploads that skipped part numbers, in a store that does not answer GetObjectAttributes. */
 
+import { crc32 } from 'node:zlib'
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { errorAnswer } from '../../../src/sim/s3/answers.ts'
 import { onRig, type Rig } from './rig.ts'
 
 const numbers = [1, 3, 7]
-const checksum = 'AAAAAA==-3'
+const parts = ['a', 'bb', 'ccc'].map(utf8)
+const crc = (bytes: Uint8Array): Buffer => Buffer.from(crc32(bytes).toString(16).padStart(8, '0'), 'hex')
+const checksum = `${crc(Buffer.concat(parts.map(crc))).toString('base64')}-3`
 
 function putSparse(rig: Rig, positionOf: (number: number) => number): string {
   rig.s3.profile = (request, { plain }) => {
@@ -15,7 +18,7 @@ function putSparse(rig: Rig, positionOf: (number: number) => number): string {
     if (!numbers.includes(number)) return errorAnswer(416, 'InvalidPartNumber')
     return plain({ ...request, query: new Map([...request.query, ['partNumber', String(positionOf(number))]]) })
   }
-  return rig.source.put('key', ['a', 'bb', 'ccc'].map(utf8), { headers: { 'x-amz-checksum-crc32': checksum } }).etag
+  return rig.source.put('key', parts, { headers: { 'x-amz-checksum-crc32': checksum } }).etag
 }
 
 describe('a migration of the parts 1, 3 and 7', () => {

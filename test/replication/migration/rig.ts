@@ -1,6 +1,7 @@
 /** A migration in virtual time: real nodes, the real replicator, and an S3 store in memory. */
 
 import { utf8 } from '../../../src/base/bytes.ts'
+import { createDigests } from '../../../src/drivers/digests/digests.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import type { StoreError } from '../../../src/model/errors.ts'
 import type { Tally } from '../../../src/model/replication/migration.ts'
@@ -23,6 +24,8 @@ import type { Fault } from '../../../src/sim/s3/store.ts'
 import { turns } from '../../../tools/turns.ts'
 import { ignore } from '../../sim/living.ts'
 
+const createDigest = await createDigests()
+
 export const denied: Fault = { kind: 'refuse', status: 403, code: 'AccessDenied' }
 
 export function isRead({ method, key, query }: MemoryRequest): boolean {
@@ -44,6 +47,7 @@ export class Rig extends MigrationRun {
   constructor(work: (rig: Rig) => Promise<void>) {
     super({ seed: 1, turns, chaosMs: 0, healMs: 0 }, nodeCrypto, 1)
     this.#work = work
+    this.digests = async () => createDigest
     this.source.versioning = 'Enabled'
     this.s3.intercept = (request) => {
       this.requests.push(request)

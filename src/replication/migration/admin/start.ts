@@ -1,5 +1,6 @@
 /** Starts a migration. It checks both sides before it changes anything. */
 
+import { lostOrigins } from '../../../core/migration/settings.ts'
 import { toHex } from '../../../base/bytes.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkBucketName } from '../../../model/names.ts'
@@ -140,6 +141,9 @@ export async function startMigration(
   // Readers can move here before the migration is finished.
   const refused = await applyEach({ store, bucket }, config.minioCompatible ? { minioCompatible: true } : {}, signal)
   const unset = refused.map(({ name, why }) => ({ what: `the setting ${name}`, why }))
+  // Below cluster version 6, and in a bucket that was MinIO-compatible before.
+  if (config.minioCompatible && !config.cors && !(await store.buckets.get(bucket, { signal })).allowsAllOrigins)
+    unset.push(lostOrigins)
   return { job: await create(operator, wanted, feed !== undefined), losses: [...losses, ...unset] }
 }
 

@@ -57,6 +57,7 @@ async function copySmall(parts: CopyParts, step: Missing, reading: Reading): Pro
   const { source, session } = parts
   const opened = await source.open(step.entry)
   const pieces: Uint8Array[] = []
+  reading.stated = opened.head.checksum
   for await (const bytes of reading.stream(reading.whole, opened)) pieces.push(bytes)
   const facts = await source.facts(step.entry, opened.head)
   await reading.check(opened.head)
@@ -70,6 +71,7 @@ async function copyLarge(parts: CopyParts, step: Missing, reading: Reading): Pro
   const { entry } = step
   const head = await source.head(entry)
   const facts = await source.facts(entry, head)
+  reading.stated = head.checksum
   const pieces = await reading.parts()
   const object = objectOf(parts, step, facts)
   const check = (): Promise<void> => reading.check(head)

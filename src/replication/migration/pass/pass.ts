@@ -13,6 +13,7 @@ import {
   type MigrationState,
   type Pass,
 } from '../../../model/replication/migration.ts'
+import type { CreateDigest } from '../../../ports/compute/digests.ts'
 import type { Crypto } from '../../../ports/security/crypto.ts'
 import type { ImportSession } from '../../../sdk/api/replication/replica-types.ts'
 import { Scope, sleep } from '../../../sdk/call/scope.ts'
@@ -29,6 +30,7 @@ import { needsWork, runStep, type StepParts } from './steps.ts'
 export interface PassParts {
   readonly env: JobEnv
   readonly crypto: Crypto
+  readonly createDigest?: CreateDigest | undefined
   readonly largeBodies?: LargeBodies | undefined
   readonly spec: MigrationSpec
   readonly destination: Site

@@ -1,5 +1,6 @@
 /** The settings of a bucket in words, for the CLI and the console's page. */
 
+import { idleUploadDays } from '../model/objects/bucket-config.ts'
 import type {
   BucketDetails,
   LifecycleRule,
@@ -11,7 +12,7 @@ import type { FeedConfig } from '../sdk/api/replication/change-types.ts'
 import { plural, showBytes, showSeconds, showTime } from './format.ts'
 
 export const minioCompatibleEffects =
-  'the key /a names a, an ACL such as public-read is accepted with an upload and grants nothing, anonymous reads take response-content-disposition, and a forced delete removes all versions'
+  'the key /a names a, an ACL such as public-read is accepted with an upload and grants nothing, anonymous reads take response-content-disposition, a forced delete removes all versions, and browsers may call it from every origin unless it has CORS rules'
 
 export function describeLock({ defaultRetention: retention }: ObjectLockConfig): string {
   if (retention === undefined) return 'on, without a default retention'
@@ -52,7 +53,8 @@ function describeNotification({ id, arn, events, prefix, suffix }: NotificationR
 }
 
 /** Pairs of a name and a text. The texts hold users' input. */
-export function describeSettings({ owner, config, hidden = [] }: BucketDetails): [string, string][] {
+export function describeSettings(details: BucketDetails): [string, string][] {
+  const { owner, config, hidden = [], allowsAllOrigins, abortsIdleUploads } = details
   const fact = (label: string, name: SettingName, text: string): [string, string] => [
     label,
     hidden.includes(name) ? 'you may not read it' : text,
@@ -67,6 +69,10 @@ export function describeSettings({ owner, config, hidden = [] }: BucketDetails):
     fact('encryption', 'encryption', config.encryption === undefined ? 'off' : 'on'),
     fact('object lock', 'objectLock', config.objectLock === undefined ? 'off' : describeLock(config.objectLock)),
     ...(config.lifecycle?.map(describeRule) ?? ['none']).map((text) => fact('lifecycle', 'lifecycle', text)),
+    ...(abortsIdleUploads
+      ? [fact('idle uploads', 'lifecycle', `aborted after ${idleUploadDays} days, unless a rule covers them`)]
+      : []),
+    ...(allowsAllOrigins && !config.cors ? [fact('CORS', 'cors', 'every origin, as on MinIO')] : []),
     ...(config.cors ?? []).map(({ methods, origins }) =>
       fact('CORS', 'cors', `${methods.join(', ')} from ${origins.join(', ')}`),
     ),

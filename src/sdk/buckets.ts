@@ -137,7 +137,7 @@ export function bucketEntryOf(entry: holdfast.v1.BucketEntry): BucketEntry {
 }
 
 function detailsOf(details: holdfast.v1.BucketDetails): BucketDetails {
-  const { name, createdMs, owner, config, hidden } = details
+  const { name, createdMs, owner, config, hidden, allowsAllOrigins, abortsIdleUploads } = details
   const defaultOwnership = objectOwnerships.find((one) => one === details.defaultOwnership)
   return {
     name,
@@ -146,6 +146,8 @@ function detailsOf(details: holdfast.v1.BucketDetails): BucketDetails {
     config: JSON.parse(config) as BucketConfig,
     ...(hidden.length > 0 && { hidden: hidden as SettingName[] }),
     ...(defaultOwnership && { defaultOwnership }),
+    ...(allowsAllOrigins && { allowsAllOrigins }),
+    ...(abortsIdleUploads && { abortsIdleUploads }),
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Counts the requests that one process serves, by bucket and by user, and reports them to the meta leader.
+ * Counts the requests that one process serves, by bucket and by user, groups those that it refuses, and reports them to the meta leader.
  *
  * Invariants: a report is repeated unchanged until it is answered, so the leader can count it once. Without new
  * requests there is no timer and no report.
@@ -10,6 +10,7 @@ import { withTimeout } from '../base/async/timeout.ts'
 import { toHex } from '../base/bytes.ts'
 import { asStoreError } from '../model/errors.ts'
 import type { Owner } from '../model/objects/attributes.ts'
+import { boundedRefusal, type RefusalGroup, RefusalTable } from '../model/usage/refusals.ts'
 import {
   noName,
   noTraffic,
@@ -63,6 +64,7 @@ export class UsageMeter {
   readonly #source: string
   readonly #buckets = new Unreported()
   readonly #users = new Unreported()
+  #refusals = new RefusalTable()
   readonly #reporting = new Coalescer(() => this.#report())
   #sequence = 0
   #unanswered: UsageReport | undefined
@@ -80,6 +82,11 @@ export class UsageMeter {
     if (bucket === noName && user === undefined) return
     addTo(this.#buckets.of(bucket, 0), traffic)
     addTo(this.#users.of(user?.name ?? noName, user?.number ?? 0), traffic)
+    this.#reportLater()
+  }
+
+  refused(group: RefusalGroup): void {
+    this.#refusals.add(boundedRefusal(group))
     this.#reportLater()
   }
 
@@ -101,7 +108,13 @@ export class UsageMeter {
   }
 
   get #hasRows(): boolean {
-    return this.#buckets.rows.size + this.#users.rows.size > 0
+    return this.#buckets.rows.size + this.#users.rows.size + this.#refusals.size > 0
+  }
+
+  #takeRefusals(): RefusalGroup[] {
+    const { groups } = this.#refusals
+    this.#refusals = new RefusalTable()
+    return groups
   }
 
   #reportLater(): void {
@@ -119,6 +132,7 @@ export class UsageMeter {
       sequence: ++this.#sequence,
       buckets: this.#buckets.take(),
       users: this.#users.take(),
+      ...(this.#refusals.size > 0 && { refusals: this.#takeRefusals() }),
     }
     try {
       const report = this.#unanswered

@@ -218,6 +218,7 @@ export const metaCalls = {
   reportDownloads: other('ReportDownloads', 'leader', 'authenticated', v1.ReportDownloadsRequest, v1.Empty),
   setRequestLimit: other('SetRequestLimit', 'once', 'holdfast:ManageAccess', v1.RequestLimit, v1.Empty),
   listRequestLimits: other('ListRequestLimits', 'leader', 'holdfast:ReadAccess', v1.Empty, v1.RequestLimitList),
+  listRefusals: other('ListRefusals', 'leader', 'holdfast:ReadAccess', v1.Empty, v1.RefusalList),
   drillStatus: other('DrillStatus', 'leader', 'holdfast:Monitor', v1.Empty, v1.DrillStatusReply),
   directDrill: other('DirectDrill', 'leader', 'holdfast:Operate', v1.DirectDrillRequest, v1.DirectDrillReply),
   listReleases: other('ListReleases', 'leader', 'holdfast:Monitor', v1.Empty, v1.ListReleasesReply),

@@ -31,6 +31,7 @@ const smallLimits = {
   HOLDFAST_SMALL_LIMITS: 'on',
   HOLDFAST_EXTENT_SIZE: '16MiB',
   HOLDFAST_SCRUB_PERIOD: '2m',
+  HOLDFAST_LIFECYCLE_DAY: '10s',
 }
 
 export interface Shape {

@@ -4,6 +4,8 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 
 const state: Finder = { by: 'test', file: 'test/core/meta/uploads/uploads.test.js' }
 const sdk: Finder = { by: 'test', file: 'test/sdk/uploads/uploads.test.js' }
+const leader: Finder = { by: 'test', file: 'test/meta/control/lifecycle/idle-uploads.test.js' }
+const idle = 'core/meta/uploads/idle.js'
 const complete = 'core/meta/uploads/complete.js'
 const parts = 'core/meta/uploads/parts.js'
 
@@ -16,6 +18,19 @@ export const uploads: readonly Mutant[] = [
   mutant('uploads: completed parts count twice toward quotas', complete, state, [
     'bucket.bytes -= closeMultipart',
     'closeMultipart',
+  ]),
+  mutant('uploads: one that has just got a part is aborted as idle', idle, leader, [
+    'fingerprintOf(activityOf(tx, id, upload.record.createdMs)) !== fingerprint',
+    'false',
+  ]),
+  mutant('uploads: an idle one is aborted while deletes are held', idle, leader, ['tx.cluster().deletesHeld', 'false']),
+  mutant('uploads: an idle one is aborted against a new rule', idle, leader, [
+    'rulesIndex !== body.rulesIndex',
+    'false',
+  ]),
+  mutant('uploads: an idle one is aborted in a bucket from before the upgrade', idle, leader, [
+    'getBucketSettings(tx, bucket).abortsIdleUploads !== true',
+    'false',
   ]),
   mutant('uploads: a completion is forgotten at once', complete, state, ['known === undefined', 'true']),
   mutant('uploads: the answer to a completion is shown for another key', 'core/meta/uploads/completions.js', state, [

@@ -112,7 +112,9 @@ export class BucketSource implements GetSource {
   async #create(config: BucketConfig): Promise<void> {
     const { store, job, signal } = this.#run
     try {
-      await store.buckets.create(job.name, { config: { ...config, tags: { [ownerTag]: this.#id } }, signal })
+      // The cluster's defaults for these two would refuse older versions.
+      const first = { ...config, encryption: null, minioCompatible: null, tags: { [ownerTag]: this.#id } }
+      await store.buckets.create(job.name, { config: first, signal })
     } catch (error) {
       if (!hasCode(error, 'ALREADY_EXISTS')) throw error
       if (!(await this.#isOwn())) throw new StoreError(error.code, `bucket ${job.name} exists: give --into a new name`)

@@ -13,10 +13,7 @@ import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { type CommonOptions, environmentOf, type Surroundings } from '../context.ts'
 import { readFlagFile } from '../flag-file.ts'
-
-/** bash and zsh name the file that they read. Other shells name only the outer script. */
-const caLine = `export AWS_CA_BUNDLE="$(CDPATH= cd -- "$(dirname -- "\${BASH_SOURCE:-$0}")" && pwd)/ca.pem"
-[ -f "$AWS_CA_BUNDLE" ] || echo "$AWS_CA_BUNDLE is missing: read env with bash, or set AWS_CA_BUNDLE" >&2`
+import { trustFiles, trustScript } from './trust-files.ts'
 
 export interface ClientFolder {
   readonly endpoint: string
@@ -51,8 +48,8 @@ export async function createClientFolder(
     const key = { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey }
     const values = { AWS_ENDPOINT_URL, ...key, AWS_REGION, AWS_DEFAULT_REGION: AWS_REGION }
     const exports = Object.entries(values).map(([name, value]) => `export ${name}=${shellWord(value)}`)
-    const env = `${[...exports, ...(ca ? [caLine] : []), 'unset AWS_SESSION_TOKEN'].join('\n')}\n`
-    const files = { env, ...(ca && { 'ca.pem': ca }) }
+    const env = `${[...exports, ...(ca ? [trustScript] : []), 'unset AWS_SESSION_TOKEN'].join('\n')}\n`
+    const files = { env, ...(ca && trustFiles(ca)) }
     try {
       for (const [name, text] of Object.entries(files))
         writeFileSync(join(path, name), text, { mode: name === 'env' ? 0o600 : 0o644, flag: 'wx', flush: true })

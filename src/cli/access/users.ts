@@ -12,6 +12,7 @@ import {
   formatPlace,
   secretLengthMin,
 } from '../../model/access/rules.ts'
+import { isDnsName, virtualHostAdvice } from '../../model/endpoint/names.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName, checkBucketOrVolumes, quote } from '../../model/names.ts'
 import type { AddedKey, CallerIdentity, KeyOptions, UserEntry } from '../../sdk/api/access-types.ts'
@@ -191,6 +192,8 @@ async function addWithRights(
     const advice = 'run "holdfast address set --url URL" with the URL that they use, and put it into the file env'
     warn(run.surroundings, `only this machine reaches ${folder.endpoint}. For other clients, ${advice}`)
   }
+  const { hostname } = new URL(folder.endpoint)
+  if (isDnsName(hostname)) warn(run.surroundings, virtualHostAdvice(hostname))
   const { save: directory = '' } = flags
   const use = `Copy that directory to the client, and run there in bash or zsh:\n  . ${shellWord(`${basename(directory)}/env`)}`
   run.result(

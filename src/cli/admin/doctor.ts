@@ -7,6 +7,8 @@ import type { Command } from 'commander'
 import { asStoreError, errorTable, isStoreError, StoreError } from '../../model/errors.ts'
 import { adviceOf, type HealthAdvice } from '../../model/health-codes.ts'
 import type { ClusterStatus, DiskWriteTest } from '../../sdk/api/admin-types.ts'
+import type { RefusedRequests } from '../../sdk/usage/types.ts'
+import { refusalCaution, showRefusals } from '../access/refusals.ts'
 import {
   type CommonOptions,
   ExitWith,
@@ -49,6 +51,8 @@ interface Diagnosis {
   /** Findings that need no action. */
   readonly notices: readonly Finding[]
   readonly writeTest: readonly DiskWriteTest[]
+  /** Of S3 clients. Absent if there are none, or the caller may not see them. */
+  readonly refusals?: readonly RefusedRequests[]
   readonly saving?: SavingOffer
 }
 
@@ -160,6 +164,14 @@ async function savingOf(run: Run, { space, chunks, nodes }: ClusterStatus): Prom
   return saving === undefined ? {} : { saving }
 }
 
+/** Neither an older leader nor a missing right may hide the rest of the diagnosis. */
+async function refusalsOf(run: Run): Promise<Pick<Diagnosis, 'refusals'>> {
+  const refusals = await run.store.usage
+    .refusals({ ...run.limits, timeoutMs: readMs, adaptiveTimeout: true })
+    .catch(() => [])
+  return refusals.length === 0 ? {} : { refusals }
+}
+
 function withAdvice(finding: ClusterStatus['codes'][number]): Finding {
   return { ...finding, advice: adviceOf(finding.code) ?? null }
 }
@@ -202,6 +214,7 @@ async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagn
     advice,
     notices: status.notices.map(withAdvice),
     writeTest: writes.disks,
+    ...(!isLeaderless(status) && (await refusalsOf(run))),
     ...(failed.length === 0 && (await savingOf(run, status))),
   }
 }
@@ -212,7 +225,7 @@ function headline(verdict: string): string {
   return verdict === 'no quorum' ? 'The cluster has no quorum.' : `The cluster is ${verdict}.`
 }
 
-function show({ verdict, scope, logs, impact, advice, notices, saving }: Diagnosis): string {
+function show({ verdict, scope, logs, impact, advice, notices, refusals, saving }: Diagnosis): string {
   const lines = [
     headline(verdict),
     '',
@@ -235,7 +248,7 @@ function show({ verdict, scope, logs, impact, advice, notices, saving }: Diagnos
     )
   }
   lines.push('', '3. Impact: what clients notice', ...impact.map((line) => `   ${line}`), '', '4. Advice')
-  if (advice.length === 0) lines.push('   nothing to do')
+  if (advice.length === 0 && refusals === undefined) lines.push('   nothing to do')
   for (const [at, { code, summary, advice: known }] of advice
     .filter(({ coveredBy }) => coveredBy === undefined)
     .entries()) {
@@ -247,6 +260,13 @@ function show({ verdict, scope, logs, impact, advice, notices, saving }: Diagnos
       const steps = { means: meaning, check, do: act, verify, undo, more: `docs/operating/${page}` }
       for (const [step, text] of Object.entries(steps)) lines.push(`     ${step.padEnd(7)}${text.replaceAll('`', '"')}`)
     }
+  }
+  if (refusals !== undefined) {
+    if (advice.length > 0) lines.push('')
+    lines.push(
+      `   S3 requests were refused: ${refusalCaution}`,
+      ...showRefusals(refusals).map((line) => `     ${line}`),
+    )
   }
   if (saving !== undefined) lines.push('', '5. Saving: optional', ...showOffer(saving))
   return lines.join('\n')

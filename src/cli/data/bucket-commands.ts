@@ -8,6 +8,7 @@ import { quote } from '../../model/names.ts'
 import { feedDefault, feedLimits } from '../../model/replication/changes.ts'
 import { mergeVersion } from '../../model/replication/pairing.ts'
 import type { BucketChange, BucketDetails, CorsRule } from '../../sdk/api/bucket-types.ts'
+import { collect } from '../access/users.ts'
 import { describeSettings, minioCompatibleEffects } from '../bucket-settings.ts'
 import {
   type CommonOptions,
@@ -21,6 +22,7 @@ import {
   withCommon,
 } from '../context.ts'
 import { examples, showName, table } from '../format.ts'
+import { parseDays, parseOrigin, withOrigins, withUploadRule } from './bucket-rules.ts'
 import { inputName, readText } from './local/text.ts'
 
 type DocumentSetting = 'lifecycle' | 'cors' | 'policy'
@@ -40,6 +42,8 @@ interface FeedFlags extends CommonOptions {
 interface DocumentFlags extends CommonOptions {
   readonly remove?: boolean
   readonly activate?: boolean
+  readonly allow?: readonly string[]
+  readonly abortUploads?: string
 }
 
 function show(run: Run, details: BucketDetails): void {
@@ -143,11 +147,35 @@ async function activate(run: Run, bucket: string, rules: BucketChange): Promise<
   show(run, await run.store.buckets.configure(bucket, rules, run.limits))
 }
 
+/** For --allow and --abort-uploads, which keep the other rules. */
+function addRule(
+  surroundings: Surroundings,
+  bucket: string,
+  name: DocumentSetting,
+  flags: DocumentFlags,
+): Promise<void> {
+  const [origins, days] = [flags.allow?.map(parseOrigin) ?? [], parseDays(flags.abortUploads ?? '1')]
+  return runWithStore(surroundings, flags, async (run) => {
+    const { config, hidden, allowsAllOrigins } = await read(run, bucket)
+    if (hidden?.includes(name)) throw new StoreError('PERMISSION_DENIED', `you may not read the rules of ${bucket}`)
+    const change =
+      name === 'cors' ? { cors: withOrigins(config, origins) } : { lifecycle: withUploadRule(config, days) }
+    show(run, await run.store.buckets.configure(bucket, change, run.limits))
+    if (name === 'cors' && allowsAllOrigins && config.cors === undefined && !origins.includes('*'))
+      warn(surroundings, `${bucket} allowed every origin, and now allows only these. --remove goes back`)
+  })
+}
+
 function addDocumentCommand(parent: Command, surroundings: Surroundings, name: DocumentSetting, what: string): Command {
   return withCommon(parent.command(`${name} <bucket> [file]`))
     .description(`print the ${what} as JSON, or set it from a file (- for stdin)`)
     .option('--remove', `remove the ${what}`)
     .action(async (bucket: string, file: string | undefined, flags: DocumentFlags) => {
+      if ((flags.allow ?? flags.abortUploads) !== undefined) {
+        if (file !== undefined)
+          throw new StoreError('USAGE', 'a file replaces all rules: give it without a further rule')
+        return addRule(surroundings, bucket, name, flags)
+      }
       if (flags.activate === true && file !== undefined)
         throw new StoreError('USAGE', 'give a file or --activate, not both')
       if (flags.remove === true && file !== undefined)
@@ -212,9 +240,23 @@ export function addBucketCommands(program: Command, surroundings: Surroundings):
     .option('--max-changes <n>', 'keep at most this many changes (default: as it is, or 1000000)')
     .addHelpText('after', examples('holdfast bucket feed photos on --max-age 24h'))
     .action((bucket: string, state: string | undefined, flags: FeedFlags) => feed(surroundings, bucket, state, flags))
-  addDocumentCommand(parent, surroundings, 'lifecycle', 'lifecycle configuration').addOption(
-    new Option('--activate', 'let the dormant rules of a replica delete its copies').conflicts('remove'),
-  )
+  addDocumentCommand(parent, surroundings, 'lifecycle', 'lifecycle configuration')
+    .addOption(new Option('--activate', 'let the dormant rules of a replica delete its copies').conflicts('remove'))
+    .addOption(
+      new Option(
+        '--abort-uploads <days>',
+        'add a rule that aborts multipart uploads this long after their start',
+      ).conflicts(['remove', 'activate']),
+    )
   addDocumentCommand(parent, surroundings, 'cors', 'CORS configuration')
+    .addOption(
+      new Option(
+        '--allow <origin>',
+        'add a rule that lets the pages of this origin upload and download; may be repeated',
+      )
+        .argParser(collect)
+        .conflicts('remove'),
+    )
+    .addHelpText('after', examples('holdfast bucket cors photos --allow https://app.example.com'))
   addDocumentCommand(parent, surroundings, 'policy', 'bucket policy')
 }

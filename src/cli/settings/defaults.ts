@@ -1,4 +1,4 @@
-/** `defaults`: shows and sets the replicas of new data and the ownership control of new buckets. */
+/** `defaults`: shows and sets the replicas of new data and the settings of new buckets. */
 
 import { type Command, Option } from 'commander'
 import { type ReplicaMode, replicaModes } from '../../model/disks/replica-limit.ts'
@@ -6,22 +6,32 @@ import { StoreError } from '../../model/errors.ts'
 import { type ObjectOwnership, objectOwnerships } from '../../model/objects/bucket-config.ts'
 import type { ClusterDefaults } from '../../sdk/defaults/types.ts'
 import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
-import { examples } from '../format.ts'
+import { examples, table } from '../format.ts'
 
 interface SetFlags extends CommonOptions {
   readonly replicas?: ReplicaMode
   readonly objectOwnership?: ObjectOwnership | 'none'
+  readonly encryption?: 'on' | 'off'
+  readonly minioCompatible?: 'on' | 'off'
   readonly lowerReplicas?: boolean
 }
 
-function showDefaults({ replicas, currentReplicas, objectOwnership }: ClusterDefaults): string {
-  return `replicas          ${replicas}, now ${currentReplicas}\nobject ownership  ${objectOwnership ?? 'none'}`
+function showDefaults(defaults: ClusterDefaults): string {
+  return table(
+    [],
+    [
+      ['replicas', `${defaults.replicas}, now ${defaults.currentReplicas}`],
+      ['object ownership', defaults.objectOwnership ?? 'none'],
+      ['encryption', defaults.encryption ? 'on' : 'off'],
+      ['MinIO compatible', defaults.minioCompatible ? 'on' : 'off'],
+    ],
+  )
 }
 
 export function addDefaultsCommands(program: Command, surroundings: Surroundings): void {
   const defaults = program.command('defaults').description('show and set the defaults for new data and new buckets')
   withCommon(defaults.command('show', { isDefault: true }))
-    .description('show the replicas of new data and the ownership control of new buckets')
+    .description('show the replicas of new data and the settings of new buckets')
     .action((flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const found = await run.store.admin.defaults.get(run.limits)
@@ -39,15 +49,26 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
         'none',
       ]),
     )
+    .addOption(new Option('--encryption <state>', 'new buckets encrypt their objects').choices(['on', 'off']))
+    .addOption(new Option('--minio-compatible <state>', 'new buckets answer as MinIO does').choices(['on', 'off']))
     .option('--lower-replicas', 'after disks were removed: give new data only as many replicas as disks are left')
     .addHelpText('after', examples('holdfast defaults set --replicas grow --object-ownership BucketOwnerEnforced'))
     .action((flags: SetFlags) =>
       runWithStore(surroundings, flags, async (run) => {
         const { replicas, objectOwnership, lowerReplicas } = flags
-        if ((replicas ?? objectOwnership ?? lowerReplicas) === undefined) {
-          throw new StoreError('USAGE', 'nothing to set: give --replicas, --object-ownership or --lower-replicas')
+        if ((replicas ?? objectOwnership ?? flags.encryption ?? flags.minioCompatible ?? lowerReplicas) === undefined) {
+          throw new StoreError(
+            'USAGE',
+            'nothing to set: give --replicas, --object-ownership, --encryption, --minio-compatible or --lower-replicas',
+          )
         }
-        const change = { replicas, objectOwnership: objectOwnership === 'none' ? null : objectOwnership, lowerReplicas }
+        const change = {
+          replicas,
+          objectOwnership: objectOwnership === 'none' ? null : objectOwnership,
+          encryption: flags.encryption && flags.encryption === 'on',
+          minioCompatible: flags.minioCompatible && flags.minioCompatible === 'on',
+          lowerReplicas,
+        }
         const found = await run.store.admin.defaults.set(change, run.limits)
         run.result(found, showDefaults(found))
       }),

@@ -124,6 +124,7 @@ export const rootAccessKeyVariable = 'HOLDFAST_ROOT_ACCESS_KEY'
 export const rootSecretKeyVariable = 'HOLDFAST_ROOT_SECRET_KEY'
 export const minioUserVariable = 'MINIO_ROOT_USER'
 export const minioPasswordVariable = 'MINIO_ROOT_PASSWORD'
+export const minioEncryptionVariable = 'MINIO_KMS_AUTO_ENCRYPTION'
 export const tokenVariable = 'HOLDFAST_TOKEN'
 export const bucketsVariable = 'HOLDFAST_BUCKETS'
 /** Variables of `holdfast server` that are not options. */
@@ -132,6 +133,7 @@ export const serverVariables: readonly string[] = [
     name,
     `${name}_FILE`,
   ]),
+  minioEncryptionVariable,
   bucketsVariable,
   tokenVariable,
 ]

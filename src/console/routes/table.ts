@@ -98,6 +98,12 @@ export const routes: readonly Route[] = [
   },
   {
     method: 'GET',
+    path: '/api/refusals',
+    permission: 'holdfast:ReadAccess',
+    answer: calling(({ usage }, _input, limits) => usage.refusals(limits)),
+  },
+  {
+    method: 'GET',
     path: '/api/background-tasks',
     permission: 'holdfast:Monitor',
     public: true,

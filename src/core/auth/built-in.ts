@@ -64,13 +64,32 @@ export function parseStoredPolicy(name: string, document: string): Policy {
 const list = ['s3:ListBucket', 's3:ListBucketVersions', 's3:ListBucketMultipartUploads']
 const read = [
   's3:GetObject',
+  's3:GetObjectAcl',
   's3:GetObjectAttributes',
+  's3:GetObjectLegalHold',
+  's3:GetObjectRetention',
   's3:GetObjectTagging',
   's3:GetObjectVersion',
+  's3:GetObjectVersionAcl',
   's3:GetObjectVersionAttributes',
   's3:GetObjectVersionTagging',
 ]
 const write = [...read, ...upload, 's3:PutObjectTagging', 's3:DeleteObject', 's3:DeleteObjectTagging']
+/** Clients read these to learn what a bucket supports. None names a user or a key. */
+const features = [
+  's3:GetBucketLocation',
+  's3:GetBucketVersioning',
+  's3:GetBucketObjectLockConfiguration',
+  's3:GetEncryptionConfiguration',
+  's3:GetBucketOwnershipControls',
+  's3:GetBucketCORS',
+  's3:GetBucketRequestPayment',
+  's3:GetAccelerateConfiguration',
+]
+/** These say more than a grant on a prefix should show. */
+const ofWholeBucket = ['s3:GetBucketAcl', 's3:GetLifecycleConfiguration']
+/** Libraries for file storage set an ACL after a copy. These share nothing. */
+const privateAcl = { Condition: { StringEquals: { 's3:x-amz-acl': ['private', 'bucket-owner-full-control'] } } }
 const objectActions = { read, write, full: ['s3:*'] } as const
 
 /** The prefix is literal text. With a prefix, even `full` gives no right to change the bucket itself. */
@@ -86,7 +105,8 @@ export function grantPolicy(grant: Grant): Policy {
     documentOf(
       allow(objectActions[level], objects),
       { ...allow(list, itself), ...limit },
-      allow(['s3:GetBucketLocation'], itself),
+      allow(prefix === '' ? [...features, ...ofWholeBucket] : features, itself),
+      ...(level === 'write' ? [{ ...allow(['s3:PutObjectAcl'], objects), ...privateAcl }] : []),
     ),
   )
 }

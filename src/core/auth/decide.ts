@@ -11,7 +11,7 @@ import { type BucketPolicy, namesCaller } from './bucket-policy.ts'
 import { evaluate, hasMinio, isAllowed } from './evaluate.ts'
 import { type BucketRules, ownershipAllows } from './ownership.ts'
 import type { Policy } from './policy.ts'
-import { maySeeBucket } from './reach.ts'
+import { mayReachUnder, maySeeBucket } from './reach.ts'
 import { type AccessRequest, allBucketsResource, bucketResource, clusterResource, type Context } from './request.ts'
 
 export interface Subject {
@@ -131,7 +131,22 @@ export function seesBucket(subject: Subject, name: string, bucket: BucketRules, 
   if (scope !== undefined && (scope.isMinio === true || !maySeeBucket([scope], name, context))) return false
   if (user !== undefined && isSameUser(user, bucket.owner)) return true
   if (maySeeBucket(withoutMinio(policies), name, context)) return true
+  return user !== undefined && isNamedIn(bucket, user)
+}
+
+/** True if the bucket is the caller's, or the caller has a right to its objects that is not everyone's. */
+export function usesBucket(subject: Subject, name: string, bucket: BucketRules, context: Context): boolean {
+  const { user, policies } = subject
   if (user === undefined) return false
+  if (isSameUser(user, bucket.owner) || isNamedIn(bucket, user)) return true
+  if (hasMinio(policies) && isListedByMinio(subject, name, context)) return true
+  const objects = `${bucketResource(name)}/`
+  return ['s3:GetObject', 's3:PutObject'].some((action) =>
+    mayReachUnder(withoutMinio(policies), action, objects, context),
+  )
+}
+
+function isNamedIn(bucket: BucketRules, user: Owner): boolean {
   const isNamedInAcl = bucket.acl?.some(({ grantee }) => typeof grantee === 'object' && isSameUser(grantee, user))
   const isNamedInPolicy = bucket.policy?.statements.some(
     ({ effect, principals }) => effect === 'Allow' && principals.has(user.name),

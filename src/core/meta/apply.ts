@@ -72,6 +72,7 @@ import { closeSession, expireSessions, findCall, keepSession, openSession, settl
 import { type ConversionCommand, executeConversionCommand, isConversionCommand } from './conversion/execute.ts'
 import { type ErasureCommand, executeErasureCommand, isErasureCommand } from './stripes/execute.ts'
 import { completeUpload } from './uploads/complete.ts'
+import { abortIdleUploads } from './uploads/idle.ts'
 import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts'
 import { executeUsageCommand, isUsageCommand, type UsageCommand } from './usage/execute.ts'
 import { spaceHistoryRecord } from './usage/space-history.ts'
@@ -329,6 +330,8 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return abortUpload(tx, command.manifest)
     case 'abortMultipart':
       return abortMultipart(tx, command)
+    case 'abortIdleUploads':
+      return abortIdleUploads(tx, command)
     case 'sweepUploads':
       return sweepUploads(tx, command)
     case 'batch':

@@ -42,6 +42,12 @@ const withoutCounterpart: Partial<Record<BucketSetting, string>> = {
   'intelligent-tiering': 'Holdfast has one storage class',
 }
 
+/** A store without CORS rules of its own usually allows every origin. */
+export const lostOrigins: Loss = {
+  what: "the source's default for browsers",
+  why: 'it may allow every origin: allow yours with "holdfast bucket cors BUCKET --allow ORIGIN"',
+}
+
 export const readSettings: readonly BucketSetting[] = [
   ...firstSettings,
   ...(['lifecycle', 'cors', 'tagging', 'acl', 'ownershipControls', 'publicAccessBlock'] as const),
@@ -203,9 +209,7 @@ export function translateSettings(found: SourceSettings, names: BucketNames): Tr
     }
   }
   if (found.isMinio === true) into.keep('MinIO compatibility', () => ({ minioCompatible: true }))
-  if (found.cors?.state === 'unsupported' || found.cors?.state === 'none') {
-    into.lose("MinIO's default for browsers", 'it allows every origin, and Holdfast only those of a CORS rule')
-  }
+  else if (found.cors?.state === 'unsupported') into.losses.push(lostOrigins)
   return into
 }
 

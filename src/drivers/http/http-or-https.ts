@@ -6,9 +6,8 @@
 import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http'
 import type { Socket } from 'node:net'
 import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls'
+import { tlsHandshake } from './plain-requests.ts'
 
-/** The first byte of a TLS handshake. No HTTP method starts with it. */
-const tlsHandshake = 0x16
 /** Each connection has its own deadline, so Node's periodic check would only wake the process. */
 const connectionsCheckingInterval = 3_600_000
 

@@ -14,6 +14,7 @@ import type { BodyTimes } from './http-bodies.ts'
 import { Exchange, lastUnanswered } from './http-exchange.ts'
 import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
 import { Shedding } from './http-shed.ts'
+import { answerPlainRequests, type PlainAnswer, redirectToHttps } from './plain-requests.ts'
 import { closeAfterDelivery } from '../net/reader-watch.ts'
 
 const handshakeMs = 10_000
@@ -52,6 +53,8 @@ interface Audience extends Pick<HttpUse, 'purpose' | 'whenTaken' | 'connectionsM
   readonly ciphers?: string
   readonly options?: ServerOptions
   readonly reusesSignals?: boolean
+  /** For plain HTTP on an HTTPS port. */
+  readonly answerPlain: PlainAnswer
   /** Adds listeners. `serve` handles a request whose client does not wait for "100 Continue". */
   readonly prepare?: (server: Server, serve: RequestListener) => void
 }
@@ -80,9 +83,15 @@ function tlsOptions({ ciphers }: Audience, contextFor: WebOptions['contextFor'])
   return { ...common, sigalgs: ecdsaLast, SNICallback: (name, use) => use(null, contextFor(name)) }
 }
 
-function createHttps(options: ServerOptions, certificate: () => WebCertificate, tls: TlsOptions): Server {
+function createHttps(
+  options: ServerOptions,
+  certificate: () => WebCertificate,
+  tls: TlsOptions,
+  answerPlain: PlainAnswer,
+): Server {
   let current = certificate()
   const server = createTlsServer({ ...options, ...current, ...tls, handshakeTimeout: handshakeMs })
+  answerPlainRequests(server, answerPlain)
   server.prependListener('connection', () => {
     const newest = certificate()
     if (newest !== current) server.setSecureContext({ ...newest, ...tls })
@@ -121,7 +130,9 @@ async function listen(
     }
   const create: HttpUse['create'] = (limits, onRequest) => {
     const options = { ...limits, requestTimeout: 0, ...audience.options }
-    server = certificate ? createHttps(options, certificate, tlsOptions(audience, contextFor)) : createServer(options)
+    server = certificate
+      ? createHttps(options, certificate, tlsOptions(audience, contextFor), audience.answerPlain)
+      : createServer(options)
     server.on('connection', (socket: Duplex) => {
       sockets.add(socket)
       socket.once('close', () => sockets.delete(socket))
@@ -163,6 +174,7 @@ const browsers: Audience = {
   purpose: 'browsers',
   whenTaken: ': give another --port',
   connectionsMax: 256,
+  answerPlain: redirectToHttps,
   // Only forward secrecy and authenticated encryption. nginx before 1.23.4 offers no TLS 1.3 to a back end by default.
   ciphers: 'ECDHE+aRSA+AESGCM:ECDHE+aRSA+CHACHA20:ECDHE+AESGCM:ECDHE+CHACHA20',
 }
@@ -180,6 +192,7 @@ export function listenWeb(
 export interface RawWebOptions extends WebOptions, Pick<HttpUse, 'purpose' | 'connectionsMax'> {
   /** The body of the answer 400 to a request that is not valid HTTP. ASCII. */
   readonly malformed: { readonly type: string; readonly text: string }
+  readonly answerPlain?: PlainAnswer
 }
 
 /** Longer than clients and load balancers keep an idle connection, so that none sends a request into a closing one. */
@@ -194,13 +207,14 @@ export function listenRawWeb(
   handler: RawWebHandler,
   options: RawWebOptions,
 ): Promise<WebServer> {
-  const { purpose, connectionsMax, malformed } = options
+  const { purpose, connectionsMax, malformed, answerPlain = redirectToHttps } = options
   const head = `content-type: ${malformed.type}\r\ncontent-length: ${malformed.text.length}\r\nconnection: close`
   return listen(host, port, handler, options, {
     purpose,
     connectionsMax,
     whenTaken: ': give another --listen',
     reusesSignals: true,
+    answerPlain,
     options: { keepAliveTimeout: idleMs, maxHeaderSize: headerBytesMax },
     prepare: (server, serve) => {
       server.on('checkExpectation', serve).on('clientError', ({ code }: NodeJS.ErrnoException, socket) => {

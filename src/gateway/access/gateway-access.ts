@@ -5,7 +5,8 @@
 
 import { merged } from '../../base/merged.ts'
 import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
-import { decide, isFromMinio, ownerOfNewBucket } from '../../core/auth/decide.ts'
+import { grantPolicy } from '../../core/auth/built-in.ts'
+import { decide, isFromMinio, ownerOfNewBucket, usesBucket } from '../../core/auth/decide.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
 import {
   type AccessRequest,
@@ -16,7 +17,7 @@ import {
   objectResource,
 } from '../../core/auth/request.ts'
 import { S3Error } from '../../core/s3/errors.ts'
-import { isUserName } from '../../model/access/rules.ts'
+import { type Grant, isUserName } from '../../model/access/rules.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -44,6 +45,31 @@ export interface RequestAuthorizer extends Authorizer {
   visibleBuckets(): Promise<Pick<BucketDetails, 'name' | 'createdMs' | 'owner'>[]>
 }
 
+/** One intent of a request, ready to be decided with the cached or the reloaded values. */
+interface Question {
+  /** Of the bucket. */
+  readonly name: string
+  readonly needsBucket: boolean
+  readonly decideBy: (signer: Signer | undefined, bucket: KnownBucket | undefined) => boolean
+}
+
+/** The caller lacks a right. */
+export class Denied extends S3Error {
+  readonly action: string
+  /** Undefined if no grant would help. */
+  readonly missing: Grant | undefined
+
+  constructor(signer: Signer | undefined, action: string, missing?: Grant) {
+    const who = signer === undefined ? 'An anonymous caller' : `User ${signer.user.name}`
+    super(
+      'AccessDenied',
+      `Access Denied. ${who} is not allowed ${action} here${signer?.scope ? ' with this scoped key' : ''}.`,
+    )
+    this.action = action
+    this.missing = missing
+  }
+}
+
 type AccessStore = Pick<Store, 'access' | 'buckets'>
 
 export class GatewayAccess {
@@ -66,11 +92,16 @@ export class GatewayAccess {
     return this.#buckets.has(name)
   }
 
+  async hasBucket(name: string): Promise<boolean> {
+    return isBucketName(name) && (await this.#buckets.get(name)).value !== undefined
+  }
+
   authorizer(request: AuthorizerRequest): RequestAuthorizer {
     const { signer, bucketName } = request
     let context: Context | undefined
-    const allows = (intent: Intent): true | Promise<boolean> =>
-      this.#allows(request, (context ??= requestContext(request, signer)), intent)
+    const questionOf = (intent: Intent): Question =>
+      question(request, (context ??= requestContext(request, signer)), intent)
+    const allows = (intent: Intent): true | Promise<boolean> => this.#allows(signer, questionOf(intent))
     return {
       user: signer?.user,
       bucket: async (name = bucketName) =>
@@ -78,7 +109,14 @@ export class GatewayAccess {
       allows: async (intent) => allows(intent),
       authorize: async (intent) => {
         const answer = allows(intent)
-        if (answer !== true && !(await answer)) throw denied(signer, intent.action)
+        if (answer !== true && !(await answer))
+          throw new Denied(signer, intent.action, this.#missingGrant(signer, questionOf(intent)))
+      },
+      usesBucket: async () => {
+        const known = signer && isBucketName(bucketName) ? (await this.#buckets.reload(bucketName)).value : undefined
+        return (
+          known !== undefined && usesBucket(signer ?? nobody, bucketName, known.rules, requestContext(request, signer))
+        )
       },
       ownerOfNewBucket: () => signer && ownerOfNewBucket(signer, bucketName, requestContext(request, signer)),
       bucketChanged: () => this.#buckets.drop(bucketName),
@@ -86,41 +124,35 @@ export class GatewayAccess {
       visibleBuckets: async () => {
         const action = 's3:ListAllMyBuckets'
         if (signer === undefined || !(await allows({ action, effect: { needsNoAllow: true } })))
-          throw denied(signer, action)
+          throw new Denied(signer, action)
         const isMinio = isFromMinio(signer)
         const client = { ...request, limitedKey: signer.limits && signer, context: isMinio ? textsOf(context) : {} }
         const buckets = (await this.#store.access.gateway.bucketsOf(signer.user, client).catch(missing)) ?? []
-        if (isMinio && buckets.length === 0 && !(await allows({ action }))) throw denied(signer, action)
+        if (isMinio && buckets.length === 0 && !(await allows({ action }))) throw new Denied(signer, action)
         return buckets
       },
     }
   }
 
   /** What the cached values allow needs no promise. */
-  #allows(request: AuthorizerRequest, shared: Context, intent: Intent): true | Promise<boolean> {
-    const { action, bucket: name = request.bucketName, key = request.key } = intent
-    const isListing = action.startsWith('s3:ListBucket')
-    const ofAction = isListing ? listingContext(request) : action === 's3:PutObject' && writeContext(request)
-    const context = ofAction || intent.context ? merged(shared, { ...ofAction, ...intent.context }) : shared
-    const aliases = requestAliases(request)
-    const effect = aliases ? { ...intent.effect, aliases: { ...aliases, ...intent.effect?.aliases } } : intent.effect
-    const asked = { action, resource: intent.resource ?? resourceOf(action, name, key), context, effect, sent: request }
-    const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
-    const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
-      decide(signer ?? nobody, signer === request.signer ? asked : withGroupsOf(signer, asked), {
-        bucket:
-          intent.isNewBucket === true ? { owner: signer && ownerOfNewBucket(signer, name, context) } : bucket?.rules,
-        object: () => intent.object,
-      })
+  #allows(signer: Signer | undefined, { name, needsBucket, decideBy }: Question): true | Promise<boolean> {
     const cached = needsBucket ? this.#buckets.cached(name)?.value : undefined
-    if (cached !== undefined && decideBy(request.signer, cached)) return true
-    return this.#allowsAfterLookups(request.signer, needsBucket ? name : undefined, decideBy)
+    if (cached !== undefined && decideBy(signer, cached)) return true
+    return this.#allowsAfterLookups(signer, needsBucket ? name : undefined, decideBy)
+  }
+
+  /** The lowest grant on the bucket with which the denied request would be allowed. */
+  #missingGrant(signer: Signer | undefined, { name, needsBucket, decideBy }: Question): Denied['missing'] {
+    if (signer === undefined || !isBucketName(name)) return undefined
+    const known = needsBucket ? this.#buckets.cached(name)?.value : undefined
+    const grants = (['read', 'write', 'full'] as const).map((level) => ({ level, bucket: name, prefix: '' }))
+    return grants.find((grant) => decideBy({ ...signer, policies: [...signer.policies, grantPolicy(grant)] }, known))
   }
 
   async #allowsAfterLookups(
     signer: Signer | undefined,
     name: string | undefined,
-    decideBy: (signer: Signer | undefined, bucket: KnownBucket | undefined) => boolean,
+    decideBy: Question['decideBy'],
   ): Promise<boolean> {
     const needsBucket = name !== undefined
     if (decideBy(signer, needsBucket ? await this.#bucket(name, 'get') : undefined)) return true
@@ -138,6 +170,24 @@ export class GatewayAccess {
     if (known !== undefined) return known
     throw new S3Error('NoSuchBucket', 'The specified bucket does not exist.', { fields: { BucketName: name } })
   }
+}
+
+function question(request: AuthorizerRequest, shared: Context, intent: Intent): Question {
+  const { action, bucket: name = request.bucketName, key = request.key } = intent
+  const isListing = action.startsWith('s3:ListBucket')
+  const ofAction = isListing ? listingContext(request) : action === 's3:PutObject' && writeContext(request)
+  const context = ofAction || intent.context ? merged(shared, { ...ofAction, ...intent.context }) : shared
+  const aliases = requestAliases(request)
+  const effect = aliases ? { ...intent.effect, aliases: { ...aliases, ...intent.effect?.aliases } } : intent.effect
+  const asked = { action, resource: intent.resource ?? resourceOf(action, name, key), context, effect, sent: request }
+  const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
+  const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
+    decide(signer ?? nobody, signer === request.signer ? asked : withGroupsOf(signer, asked), {
+      bucket:
+        intent.isNewBucket === true ? { owner: signer && ownerOfNewBucket(signer, name, context) } : bucket?.rules,
+      object: () => intent.object,
+    })
+  return { name, needsBucket, decideBy }
 }
 
 const nobody = { user: undefined, policies: [] }
@@ -158,15 +208,7 @@ function resourceOf(action: string, bucket: string, key: string): string {
   return isObjectAction(action) ? objectResource(bucket, key) : bucketResource(bucket)
 }
 
-function denied(signer: Signer | undefined, action: string): S3Error {
-  const who = signer === undefined ? 'An anonymous caller' : `User ${signer.user.name}`
-  return new S3Error(
-    'AccessDenied',
-    `Access Denied. ${who} is not allowed ${action} here${signer?.scope ? ' with this scoped key' : ''}.`,
-  )
-}
-
-function isBucketName(name: string): boolean {
+export function isBucketName(name: string): boolean {
   try {
     checkBucketName(name)
     return true

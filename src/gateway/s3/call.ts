@@ -56,6 +56,8 @@ export interface Authorizer {
   /** Throws AccessDenied, or NoSuchBucket. */
   authorize(intent: Intent): Promise<void>
   allows(intent: Intent): Promise<boolean>
+  /** True if the request's bucket exists, and the caller owns it or has a right to its objects that is not everyone's. */
+  usesBucket(): Promise<boolean>
   /** The owner that the request's bucket gets if the caller creates it. */
   ownerOfNewBucket(): Owner | undefined
   /** Drops the cached settings of the request's bucket. Call it after changing them. */

@@ -38,6 +38,8 @@ export interface Progress {
   readonly request: RawWebRequest
   head?: RequestHead
   operation?: Pick<Operation, 'name'>
+  /** The key that the request names, and its user if it exists. */
+  claimed?: { readonly accessKeyId: string; readonly user?: string }
   key?: SigningKey
   keyWatch?: KeyWatch
   payload?: RequestPayload
@@ -72,7 +74,10 @@ export class Calls {
   }
 
   async #prove(progress: Progress, claim: Claim, token: string | undefined): Promise<Caller> {
-    const key = await this.#parts.access.findSigner(claim.accessKeyId, token)
+    const { accessKeyId } = claim
+    progress.claimed = { accessKeyId }
+    const key = await this.#parts.access.findSigner(accessKeyId, token)
+    progress.claimed = { accessKeyId, user: key.user.name }
     claim.verify(this.#signer, key.secret)
     const caller = { claim, key }
     progress.key = key

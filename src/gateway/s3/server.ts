@@ -12,6 +12,8 @@ import { type RequestHead, readHead, type Site } from '../../core/s3/request/hea
 import { stsErrorXml } from '../../core/s3/sts/answers.ts'
 import { isStsRequest } from '../../core/s3/sts/request.ts'
 import { asStoreError } from '../../model/errors.ts'
+import type { RefusalGroup } from '../../model/usage/refusals.ts'
+import type { UsageMeter } from '../../telemetry/usage-meter.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Log } from '../../ports/log.ts'
 import { StsService } from '../sts/service.ts'
@@ -22,7 +24,9 @@ import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
 import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
 import { type CallParts, Calls, type Progress } from './calls.ts'
 import { ErrorShare } from './error-share.ts'
-import { type Outcome, type RecordParts, RequestRecords } from './request-records.ts'
+import { withoutMissingHost } from './own-names.ts'
+import { corsRefusalOf, refusalOf } from './refusals.ts'
+import { type Outcome, RequestRecords } from './request-records.ts'
 import { Router } from './router.ts'
 import { spacesUntil } from './slow-answer.ts'
 import { asS3Error } from './store-errors.ts'
@@ -34,7 +38,7 @@ export interface S3ServerParts extends CallParts, Pick<Env, 'entropy' | 'log' | 
   readonly operations: readonly Operation[]
   readonly cors: CorsHook
   readonly accessLog: Log | undefined
-  readonly meter: RecordParts['meter']
+  readonly meter: Pick<UsageMeter, 'add' | 'refused'>
   /** How long an operation with `keepsAlive` may be silent. Default 10 s. */
   readonly silenceMs?: number | undefined
 }
@@ -75,7 +79,10 @@ export class S3Server {
     const served = this.#begin(request)
     let answer: Answer
     try {
-      const head = readHead(request, this.#parts.site)
+      const { site, access } = this.#parts
+      let head = readHead(request, site)
+      if (head.isVirtualHost && !access.knowsBucket(head.bucket))
+        head = await withoutMissingHost(head, request, site, access)
       served.head = head
       if (isStsRequest(head)) return await this.#answerSts(served, head)
       const caller = await this.#calls.authenticate(served, head)
@@ -95,7 +102,7 @@ export class S3Server {
       const { status, headers } = failure
       answer = answerOf({ status, headers, body: errorXml(failure, placeOf(served)) }, this.#headers(served))
     }
-    if (served.head?.headers['origin'] !== undefined) answer = await this.#withCors(served.head, answer)
+    if (served.head?.headers['origin'] !== undefined) answer = await this.#withCors(served, served.head, answer)
     served.status = answer.status
     if ('body' in answer && request.method !== 'HEAD') served.sentBytes = answer.body.length
     return answer
@@ -177,19 +184,29 @@ export class S3Server {
     return { ...download, pieces: { [Symbol.asyncIterator]: () => ({ next }) } }
   }
 
-  async #withCors({ method, bucket: bucketName, headers: given }: RequestHead, answer: Answer): Promise<Answer> {
+  async #withCors(
+    served: Served,
+    { method, bucket: bucketName, headers: given }: RequestHead,
+    answer: Answer,
+  ): Promise<Answer> {
     const { cors, access, clock } = this.#parts
     const facts = { bucketName, key: '', headers: given, query: new Map<string, string>(), isTls: false }
     const { bucket } = access.authorizer({ ...facts, signer: undefined, sourceIp: undefined, nowMs: clock.wallMs() })
     const headers = { ...answer.headers }
     addHeaders(headers, await cors({ method, bucketName, headers: given, bucket }).catch(() => undefined))
+    if (headers['access-control-allow-origin'] === undefined) this.#refused(corsRefusalOf(served, access))
     return { ...answer, headers }
+  }
+
+  #refused(group: RefusalGroup | undefined): void {
+    if (group !== undefined) this.#parts.meter.refused(group)
   }
 
   #failure(served: Served, error: unknown): S3Error {
     const failure = asS3Error(error)
     served.code = failure.code
     served.isThrottled = failure instanceof Throttled
+    if (!served.request.signal.aborted) this.#refused(refusalOf(served, failure, this.#parts.access))
     if (served.isThrottled) return failure
     if (failure.status < 500 || failure.code === 'NotImplemented' || served.request.signal.aborted) return failure
     const second = Math.floor(this.#parts.clock.monotonicMs() / 1000)

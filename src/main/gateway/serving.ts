@@ -29,9 +29,10 @@ import { Cleanups, openServiceEnv } from '../service/service-env.ts'
 import { ClusterWatch, type WatchParts } from './cluster-watch.ts'
 import { identityOf } from './identity.ts'
 import { listenObjects, type ObjectsPort } from './objects-port.ts'
+import { refusePlainHttp } from './plain-http.ts'
 import { withProbes } from './probes.ts'
 import type { ServingSettings } from './settings.ts'
-import { followProxies, followPublic } from '../server/endpoint/follow.ts'
+import { followNames, followProxies, followPublic } from '../server/endpoint/follow.ts'
 
 /** Memory for the chunks of uploads that are still arriving. About 17 uploads at once get chunks of full size. */
 const gatherBytes = 96 * 1024 * 1024
@@ -107,7 +108,8 @@ async function listen(
   const limits = overrides.limits ?? new RequestLimits(env.clock)
   const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
   cleanups.add(() => accessLog?.flush())
-  const site: Site = { domains: settings.domains, isTrustedProxy: followProxies(published, settings.trustedProxies) }
+  const given: Site = { domains: settings.domains, isTrustedProxy: followProxies(published, settings.trustedProxies) }
+  const site = followNames(published, given)
   const access = new GatewayAccess(store, env.clock)
   const closing = new AbortController()
   const operations = [...s3Operations, ...minioOperations(env.clock, closing.signal)]
@@ -136,8 +138,9 @@ async function listen(
   const metrics = (): string => env.metrics.render()
   const ready = (): boolean => check() === undefined
   const answer = withoutMinioAdmin((request) => s3.answer(request), parts)
-  const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
-    site,
+  // A load balancer may check a machine under a name such as `node1.NAME`.
+  const handler = withProbes(withMinioHealth(answer, { ...parts, site: given, clock: env.clock, isReady: ready }), {
+    site: given,
     notReady: check,
     metrics: settings.showsMetrics ? (overrides.allMetrics ?? metrics) : undefined,
     hasBucket: async (name) =>
@@ -150,6 +153,7 @@ async function listen(
     certificate: certificate?.current,
     contextFor,
     times: overrides.times,
+    answerPlain: refusePlainHttp(meter),
     malformed: { type: xmlType, text: xmlDeclaration + errorXml(notHttp, { id: '' }).markup },
   })
   process.on(shedSignal, server.shed)

@@ -6,6 +6,7 @@ import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { parseRange } from '../../core/auth/ip-address.ts'
 import { adminPortOffset, isBeyondLoopback, parseListenAddress } from '../../model/address.ts'
 import { isMachineName, machineNameRule } from '../../model/disks/machine.ts'
+import { isDnsName } from '../../model/endpoint/names.ts'
 import { gatewayIdRule, gatewayWorkersMax } from '../../model/gateways/gateways.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { type WriteConcern, writeConcerns } from '../../model/states.ts'
@@ -83,11 +84,6 @@ function listOf(
   return items
 }
 
-/** A name that ends in a digit could match an IP address. */
-function isDomain(name: string): boolean {
-  return /^([a-z\d-]+\.)*[a-z][a-z\d-]*$/.test(name)
-}
-
 function isZero(time: string): boolean {
   return time === '0' || parseDuration(time) === 0
 }
@@ -125,7 +121,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     host,
     port,
     grpcListen,
-    domains: listOf('domain', flags.domain, isDomain, 'give a host name without a port, such as s3.example.com'),
+    domains: listOf('domain', flags.domain, isDnsName, 'give a host name without a port, such as s3.example.com'),
     trustedProxies: listOf('trusted-proxy', flags.trustedProxy, isRange, 'give an IP address or a CIDR range'),
     region,
     serverDir: flags.serverDir,

@@ -61,6 +61,8 @@ export interface ClusterPublic extends PublicUrls {
   /** `url` was given whole, so a proxy with another certificate may answer there. */
   readonly mayBeProxy: boolean
   readonly trustedProxies: readonly string[]
+  /** The server's DNS names. Absent in the file of release 0.5.0. */
+  readonly domains?: readonly string[]
 }
 
 /** The S3 gateway, and a key that may use all buckets. */
@@ -111,10 +113,17 @@ function isS3(value: unknown): value is ClusterS3 {
 }
 
 function isPublic(value: unknown): value is ClusterPublic {
-  const { url, consoleUrl, linkUrl, trustedProxies } = { ...(value as Record<string, unknown> | undefined) }
+  const {
+    url,
+    consoleUrl,
+    linkUrl,
+    trustedProxies,
+    domains = [],
+  } = { ...(value as Record<string, unknown> | undefined) }
   return (
     Array.isArray(trustedProxies) &&
-    [url, consoleUrl, linkUrl, ...trustedProxies].every((text) => typeof text === 'string')
+    Array.isArray(domains) &&
+    [url, consoleUrl, linkUrl, ...trustedProxies, ...domains].every((text) => typeof text === 'string')
   )
 }
 

@@ -9,6 +9,7 @@ import {
   bucketsVariable,
   rootAccessKeyVariable,
   rootSecretKeyVariable,
+  minioEncryptionVariable,
   minioPasswordVariable,
   minioUserVariable,
 } from '../../config/options/server.ts'
@@ -20,6 +21,7 @@ import type { Store } from '../../sdk/api/types.ts'
 import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import { openStore } from '../open-store.ts'
+import { wantsEncryption } from './setup/minio-variables.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 
 const retryMs = 500
@@ -29,6 +31,8 @@ export interface Presets {
   readonly rootKey: Credentials | undefined
   /** `rootKey` comes from MinIO's variables. */
   readonly isMinioKey?: true
+  /** New buckets get default encryption. */
+  readonly encrypts?: true
   readonly buckets: readonly string[]
   readonly warnings: readonly string[]
 }
@@ -97,6 +101,7 @@ export function readPresets(environment: Environment, isInit = true): Presets {
   return {
     rootKey,
     ...(rootKey !== ownKey && { isMinioKey: true }),
+    ...(wantsEncryption(environment) && { encrypts: true }),
     buckets: [...new Set(names)]
       .filter((name) => name !== '')
       .map((name) => checked(bucketsVariable, name, checkBucketName)),
@@ -130,30 +135,51 @@ async function createAndClose(
   }
 }
 
-/**
- * Creates the preset buckets that no earlier start has created, and waits for a cluster that does not answer yet. Any other
- * failure is reported, and the next start tries again.
- */
+async function encryptAndClose(store: Store, signal: AbortSignal): Promise<void> {
+  const limits = { timeoutMs: 10_000, adaptiveTimeout: true, signal }
+  try {
+    if (!(await store.admin.defaults.get(limits)).encryption)
+      await store.admin.defaults.set({ encryption: true }, limits)
+  } finally {
+    await store.close()
+  }
+}
+
+/** Waits for a cluster that does not answer yet. Any other failure is reported, and the next start tries again. */
+async function untilAnswered(
+  variable: string,
+  attempt: () => Promise<void>,
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let isFirst = true; !signal.aborted; isFirst = false) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (signal.aborted) return
+      const { code, message } = asStoreError(error, 'apply it')
+      if (!unansweredCodes.includes(code)) return say(`${variable}: ${message}`)
+      if (isFirst) say(`${variable} waits for the cluster: ${message}`)
+      await sleep(retryMs, undefined, { signal }).catch(() => undefined)
+    }
+  }
+}
+
+/** Turns on the preset encryption, and then creates the preset buckets that no earlier start has created. */
 export async function createBuckets(
-  { buckets }: Pick<Presets, 'buckets'>,
+  { buckets, encrypts }: Pick<Presets, 'buckets' | 'encrypts'>,
   open: () => Promise<Store>,
   state: SavedState,
   say: (line: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  for (let isFirst = true; !signal.aborted; isFirst = false) {
+  if (encrypts)
+    await untilAnswered(minioEncryptionVariable, async () => encryptAndClose(await open(), signal), say, signal)
+  const create = async (): Promise<void> => {
     const wanted = buckets.filter((name) => !state.current.buckets.includes(name))
-    if (wanted.length === 0) return
-    try {
-      return await createAndClose(await open(), wanted, state, signal)
-    } catch (error) {
-      if (signal.aborted) return
-      const { code, message } = asStoreError(error, 'create the buckets')
-      if (!unansweredCodes.includes(code)) return say(`${bucketsVariable}: ${message}`)
-      if (isFirst) say(`${bucketsVariable} waits for the cluster: ${message}`)
-      await sleep(retryMs, undefined, { signal }).catch(() => undefined)
-    }
+    if (wanted.length > 0) await createAndClose(await open(), wanted, state, signal)
   }
+  await untilAnswered(bucketsVariable, create, say, signal)
 }
 
 /** The warnings for a machine whose data directory has its keys. */

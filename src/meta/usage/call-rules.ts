@@ -20,4 +20,5 @@ export const usageRules = {
     subject: ({ user, requestsPerSecond }: holdfast.v1.RequestLimit): string => `user/${user} ${requestsPerSecond}`,
   },
   listRequestLimits: {},
+  listRefusals: {},
 } as const

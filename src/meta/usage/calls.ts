@@ -18,6 +18,7 @@ import { boundedCount } from '../rpc/requests.ts'
 import type { MetaQueries } from '../state/queries.ts'
 import type { usageRules } from './call-rules.ts'
 import { type UsageEntry, usageOfBucket, usageOfBuckets, usageOfUser, usageOfUsers } from './entries.ts'
+import { RecentRefusals } from './recent-refusals.ts'
 import { recordReport, toReport } from './reports.ts'
 
 type UsageCalls = Pick<MetaCalls, keyof typeof usageRules>
@@ -32,6 +33,7 @@ const listBuckets: Need = {
 /** `barrier` resolves when everything acknowledged before the call is applied locally. */
 export function createUsageCalls(deps: HandlerDeps, barrier: (caller: Caller) => Promise<void>): UsageCalls {
   const { env, machine } = deps
+  const refusals = new RecentRefusals(env.clock)
   /** Makes the state include what this node has counted so far. */
   const settle = async (caller: Caller): Promise<void> => {
     requireLeader(deps)
@@ -64,7 +66,12 @@ export function createUsageCalls(deps: HandlerDeps, barrier: (caller: Caller) =>
     },
     reportUsage: async (request) => {
       await recordReport(deps, toReport(request))
+      refusals.add(request)
       return {}
+    },
+    listRefusals: async (_request, _ticket, caller) => {
+      await barrier(caller)
+      return { groups: refusals.list((name) => machine.points.bucket(name) !== undefined) }
     },
     reportDownloads: async (request, _ticket, caller) => {
       countDownloads(deps, request, caller)

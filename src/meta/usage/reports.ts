@@ -52,7 +52,9 @@ export function toReport({ source, sequence, buckets, users }: holdfast.v1.Repor
 export async function recordReport(deps: WriteDeps & Pick<HandlerDeps, 'env'>, report: UsageReport): Promise<void> {
   requireLeader(deps)
   if ((deps.machine.cluster()?.version ?? 0) < usageVersion) return
-  await proposeTo(deps, { kind: 'addUsage', nowMs: deps.env.clock.wallMs(), ...report })
+  const { refusals: _inMemory, ...counted } = report
+  if (counted.buckets.length + counted.users.length === 0) return
+  await proposeTo(deps, { kind: 'addUsage', nowMs: deps.env.clock.wallMs(), ...counted })
 }
 
 /** For a meta node's own report. A follower has served reads, or has led until now. */

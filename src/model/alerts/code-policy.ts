@@ -133,6 +133,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   NODE_MAINTENANCE: 'The work is planned. A node that is still down when the maintenance ends is reported.',
   ADDRESS_SUSPENDED: reminder,
   TAKEOVER_PENDING: reminder,
+  UPLOADS_ABANDONED: 'They only take space, and the alerts about space name them.',
   ALERTS_MISSING: 'No target could receive it.',
   WRITE_TEST_FAILED: ofDoctor,
   DENY_INEFFECTIVE: ofDoctor,

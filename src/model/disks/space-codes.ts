@@ -20,6 +20,16 @@ export const spaceCodes = {
     undo: '`holdfast repair set --preset balanced`.',
     page: 'erasure.md#full-disks',
   },
+  UPLOADS_ABANDONED: {
+    meaning:
+      'Multipart uploads have got no part for 7 days, so their clients have probably ended. Their parts take space, and no listing of objects shows them. Buckets from before cluster version 6 keep them until a rule aborts them. This is a notice: it does not change the verdict.',
+    check:
+      '`holdfast du BUCKET` shows the open uploads. Check that no application continues an upload after more than a week.',
+    act: 'Run `holdfast bucket lifecycle BUCKET --abort-uploads 7`. It adds a rule that aborts each upload 7 days after its start.',
+    verify: 'The notice clears within a minute.',
+    undo: 'An aborted upload must be sent again.',
+    page: 'buckets.md#unfinished-uploads',
+  },
   META_FILLING_UP: {
     meaning:
       'The filesystem of a meta node has little space left, or its space lasts less than 30 days. With `holdfast server`, that is the filesystem of the data directory. When it is full, new objects are refused and the node can stop.',

@@ -8,6 +8,10 @@ import type { AclGrant, RetentionMode, Tags } from './attributes.ts'
 export const bucketKeyVersion = 4
 /** The cluster version that adds the setting `minioCompatible`. */
 export const minioCompatibleVersion = 5
+/** From this cluster version, new buckets abort idle uploads, and take encryption and `minioCompatible` from the defaults. */
+export const bucketDefaultsVersion = 6
+/** A multipart upload that has got no part for this long counts as abandoned. */
+export const idleUploadDays = 7
 
 export interface ObjectLockConfig {
   /** Applies to new versions without a retention of their own. It has `days` or `years`. */

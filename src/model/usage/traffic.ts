@@ -1,5 +1,7 @@
 /** The counters of requests by bucket and by user, and their bounds (docs/operating/usage.md). */
 
+import type { RefusalGroup } from './refusals.ts'
+
 /** The first cluster version that records usage. */
 export const usageVersion = 4
 
@@ -56,4 +58,5 @@ export interface UsageReport {
   readonly sequence: number
   readonly buckets: ReportedTraffic[]
   readonly users: ReportedTraffic[]
+  readonly refusals?: RefusalGroup[]
 }

@@ -1,7 +1,7 @@
 /** The public types for the owners and settings of buckets. They need cluster version 3. */
 
 import type { Owner } from '../../model/objects/attributes.ts'
-import type { BucketConfig, ObjectOwnership, SettingName } from '../../model/objects/bucket-config.ts'
+import type { BucketChange, BucketConfig, ObjectOwnership, SettingName } from '../../model/objects/bucket-config.ts'
 import type { CallLimits } from './call-limits.ts'
 
 export type * from '../../model/objects/bucket-config.ts'
@@ -17,12 +17,17 @@ export interface BucketDetails {
   readonly hidden?: readonly SettingName[] | undefined
   /** The ownership control that the cluster gives to new buckets, if any. */
   readonly defaultOwnership?: ObjectOwnership | undefined
+  /** Without CORS rules it allows every origin, because it became `minioCompatible` at cluster version 6 or later. */
+  readonly allowsAllOrigins?: true | undefined
+  /** It aborts a multipart upload after 7 days without a part, unless a lifecycle rule covers the upload. */
+  readonly abortsIdleUploads?: true | undefined
 }
 
 export interface CreateBucketOptions extends CallLimits {
   /** Default: the caller. Only a gateway, or any caller in mode `off`, may name another. */
   readonly owner?: Owner | undefined
-  readonly config?: BucketConfig | undefined
+  /** `null` leaves out a setting that the cluster gives to new buckets. */
+  readonly config?: BucketChange | undefined
 }
 
 export interface ExpiryGroup {

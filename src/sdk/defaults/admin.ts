@@ -3,7 +3,7 @@
 import { limitedCopies, noReplicaLimit, replicaModes } from '../../model/disks/replica-limit.ts'
 import { StoreError } from '../../model/errors.ts'
 import { copiesDefault } from '../../model/limits.ts'
-import { objectOwnerships } from '../../model/objects/bucket-config.ts'
+import { bucketDefaultsVersion, objectOwnerships } from '../../model/objects/bucket-config.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { within } from '../call/scope.ts'
@@ -13,6 +13,8 @@ import type { ClusterDefaults, DefaultsAdmin, DefaultsChange } from './types.ts'
 const choices: Readonly<Record<keyof DefaultsChange, readonly unknown[]>> = {
   replicas: replicaModes,
   objectOwnership: [...objectOwnerships, null],
+  encryption: [true, false],
+  minioCompatible: [true, false],
   lowerReplicas: [true, false],
 }
 
@@ -30,12 +32,23 @@ function checkChange(change: unknown): void {
   }
 }
 
-function defaultsOf({ replicaLimit, objectOwnership }: holdfast.v1.DefaultsReply): ClusterDefaults {
+function defaultsOf({
+  replicaLimit,
+  objectOwnership,
+  encryption,
+  minioCompatible,
+}: holdfast.v1.DefaultsReply): ClusterDefaults {
   return {
     replicas: replicaLimit === noReplicaLimit ? 'fixed' : 'grow',
     currentReplicas: limitedCopies(copiesDefault, replicaLimit),
     objectOwnership: objectOwnerships.find((name) => name === objectOwnership) ?? null,
+    encryption,
+    minioCompatible,
   }
+}
+
+function switchOf(value: boolean | undefined): string {
+  return value === undefined ? '' : value ? 'on' : 'off'
 }
 
 export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsAdmin {
@@ -49,7 +62,17 @@ export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsA
         checkChange(change)
         const { replicas = '', objectOwnership = '', lowerReplicas = false } = change
         const request = { replicas, objectOwnership: objectOwnership ?? 'none', lowerReplicas }
-        return defaultsOf(await meta.call('setDefaults', request, { signal }))
+        const switches = { encryption: switchOf(change.encryption), minioCompatible: switchOf(change.minioCompatible) }
+        const defaults = defaultsOf(await meta.call('setDefaults', { ...request, ...switches }, { signal }))
+        // An older leader ignores these fields.
+        if ((change.encryption && !defaults.encryption) || (change.minioCompatible && !defaults.minioCompatible)) {
+          const advice = 'upgrade all nodes, then run "holdfast upgrade"'
+          throw new StoreError(
+            'INCOMPATIBLE_VERSION',
+            `these defaults need cluster version ${bucketDefaultsVersion}: ${advice}`,
+          )
+        }
+        return defaults
       }),
   }
 }

@@ -10,6 +10,10 @@ export interface ClusterDefaults {
   readonly currentReplicas: number
   /** The ownership control of new buckets that name none. */
   readonly objectOwnership: ObjectOwnership | null
+  /** New buckets get default encryption. */
+  readonly encryption: boolean
+  /** New buckets get the setting `minioCompatible`. */
+  readonly minioCompatible: boolean
 }
 
 /** A default that is left out stays as it is. */
@@ -18,6 +22,9 @@ export interface DefaultsChange {
   readonly replicas?: ReplicaMode | undefined
   /** Null: new buckets get no ownership control. Existing buckets never change. */
   readonly objectOwnership?: ObjectOwnership | null | undefined
+  /** These two need cluster version 6. */
+  readonly encryption?: boolean | undefined
+  readonly minioCompatible?: boolean | undefined
   /** Lowers the replicas of new data to the number of disks that were not removed. Stored data keeps its target. */
   readonly lowerReplicas?: boolean | undefined
 }

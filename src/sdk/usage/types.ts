@@ -1,5 +1,6 @@
 /** The public types of usage and request limits (docs/operating/usage.md). */
 
+import type { RefusalGroup } from '../../model/usage/refusals.ts'
 import type { Traffic, UsageReport } from '../../model/usage/traffic.ts'
 import type { CallLimits } from '../api/call-limits.ts'
 
@@ -22,6 +23,12 @@ export interface UsageEntry extends Traffic {
 export interface UserUsageEntry extends UsageEntry {
   /** The user's request limit. */
   readonly requestsPerSecond: number | null
+}
+
+/** S3 requests with one key, bucket and cause that were refused. */
+export interface RefusedRequests extends RefusalGroup {
+  /** The time since the latest one. */
+  readonly ageMs: number
 }
 
 export interface UsageOptions extends CallLimits {
@@ -52,6 +59,8 @@ export interface UsageCalls {
   buckets(options?: UsageOptions): Promise<UsageEntry[]>
   /** All users, sorted by name, or without `holdfast:ReadAccess` only the caller. Needs cluster version 4. */
   users(options?: UsageOptions): Promise<UserUsageEntry[]>
+  /** Of the last day, since the last election. Those of proved keys come first. Needs `holdfast:ReadAccess`. */
+  refusals(options?: CallLimits): Promise<RefusedRequests[]>
   /** For gateways: adds the requests that they have served. Repeating a report has no further effect. */
   report(report: UsageReport, options?: CallLimits): Promise<void>
   /** Limits a user to 1 to 1,000,000 requests a second at each gateway. Null removes the limit. Needs cluster version 4. */

@@ -1,6 +1,7 @@
 /** Implements `store.usage`. */
 
 import { checkAccessName } from '../../model/access/rules.ts'
+import { boundedRefusal } from '../../model/usage/refusals.ts'
 import { checkRequestLimit } from '../../model/usage/request-limit.ts'
 import { noTraffic } from '../../model/usage/traffic.ts'
 import type { Env } from '../../ports/env.ts'
@@ -33,6 +34,11 @@ export function createUsage({ clock }: Env, caller: MetaCaller): UsageCalls {
         checkFilledText(options.name, 'the user name')
         const { entries } = await meta.call('userUsage', { name: options.name ?? '' }, { signal, attemptMs: listMs })
         return entries.map((entry) => ({ ...entryOf(entry), requestsPerSecond: entry.requestsPerSecond || null }))
+      }),
+    refusals: (options = {}) =>
+      within(clock, options, 'list the refused requests', async (signal) => {
+        const { groups } = await meta.call('listRefusals', {}, { signal })
+        return groups.map((group) => ({ ...boundedRefusal(group), ageMs: group.ageMs }))
       }),
     report: (report, options = {}) =>
       within(clock, options, 'report the usage', async (signal) => {

@@ -20,6 +20,8 @@ interface Flags {
 interface NewCluster {
   readonly authority: { readonly cert: string; readonly key: string }
   readonly rootKey: Credentials | undefined
+  /** The applications were set up for MinIO. */
+  readonly minioCompatible?: true | undefined
   readonly certificateMs: number
 }
 
@@ -75,13 +77,13 @@ export async function addUsers(
 /** Gives a new cluster its users, its defaults and its CA. `store` has all rights. */
 export async function prepareCluster(
   store: Store,
-  { authority, rootKey, certificateMs }: NewCluster,
+  { authority, rootKey, minioCompatible, certificateMs }: NewCluster,
   signal: AbortSignal,
 ): Promise<void> {
   const { admin } = store
   const [keyIds] = await Promise.all([
     addUsers(store, rootKey, signal),
-    admin.defaults.set({ replicas: 'grow', objectOwnership: 'BucketOwnerEnforced' }, { signal }),
+    admin.defaults.set({ replicas: 'grow', objectOwnership: 'BucketOwnerEnforced', minioCompatible }, { signal }),
   ])
   await admin.authority.import({ ca: authority.cert, caKey: authority.key, ...keyIds, certificateMs, signal })
 }

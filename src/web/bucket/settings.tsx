@@ -40,6 +40,7 @@ const general: Readonly<Record<string, string>> = {
   owner: 'owner',
   versioning: 'versioning',
   encryption: 'encryption',
+  'idle uploads': 'lifecycle',
   'change feed': 'feed',
   'MinIO compatible': 'minioCompatible',
   notification: 'notifications',

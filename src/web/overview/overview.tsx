@@ -11,6 +11,7 @@ import { linkTo } from '../route.ts'
 import { Charts, useHistory } from './activity.tsx'
 import { Capacity } from './capacity.tsx'
 import { MachineMap, MetaNodes } from './map.tsx'
+import { Refusals } from './refusals.tsx'
 import { Archives, Backup, CanLose, Copies } from './safety.tsx'
 import { Endpoint } from './endpoint.tsx'
 
@@ -199,6 +200,7 @@ export function Overview({ live }: { readonly live: Live }): VNode {
             <CanLose status={status} />
             <Backup status={status} />
           </div>
+          <Refusals nowMs={nowMs} />
           <Endpoint status={status} />
           <Copies status={status} />
           <Archives status={status} />

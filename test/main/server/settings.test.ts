@@ -36,7 +36,8 @@ describe('the options of holdfast server', () => {
   it("give share links an --s3-name where the machine's address would not work", () => {
     const link = (host: string, flags: object): string => {
       const settings = settingsOf({ 's3-name': '*.nas.example,nas.example', ...flags })
-      return publicEntry({ settings, addresses: addressesOf(settings, { host, port: 7400 }, []) }, {}).linkUrl
+      return publicEntry({ settings, addresses: addressesOf(settings, { host, port: 7400 }, []) }, { name: 'nas' })
+        .linkUrl
     }
     expect(link('127.0.0.1', { single: true })).to.equal('https://nas.example:7480')
     expect(link('10.0.0.1', { 'tls-cert': 'c', 'tls-key': 'k' })).to.equal('https://nas.example:7480')
@@ -71,7 +72,7 @@ describe('the options of holdfast server', () => {
 
   it('are not taken from the variables that Kubernetes sets for a service', () => {
     const environment = { HOLDFAST_PORT: 'tcp://10.96.0.5:7480', HOLDFAST_S3_PORT: '9000' }
-    const settings = serverSettings(loadConfig(serverOptions, { flags: {}, environment }), {})
+    const settings = serverSettings(loadConfig(serverOptions, { flags: {}, environment }), { name: 'a' })
     expect(settings).to.include({ port: undefined, s3Port: 9000 })
   })
 

@@ -153,6 +153,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/ReportDownloads': [[clients, {}]],
   'Meta/SetRequestLimit': [[admins, { user: 'missing' }]],
   'Meta/ListRequestLimits': [[admins, {}]],
+  'Meta/ListRefusals': [[admins, {}]],
   'Meta/ScrubStatus': [[monitors, {}]],
   'Meta/DirectScrub': [[operators, {}]],
   'Meta/RepairStatus': [[monitors, {}]],

@@ -7,7 +7,12 @@
 
 import { grantsOthers, includesPermission, isPublicAcl, isPublicGrant, isSameUser } from '../../../model/access/acl.ts'
 import type { ObjectAttributes, Owner } from '../../../model/objects/attributes.ts'
-import { bucketKeyVersion, documentNames, type SettingName } from '../../../model/objects/bucket-config.ts'
+import {
+  bucketDefaultsVersion,
+  bucketKeyVersion,
+  documentNames,
+  type SettingName,
+} from '../../../model/objects/bucket-config.ts'
 import { mergeVersion } from '../../../model/replication/pairing.ts'
 import { announceFeed, startFeed } from '../feed/record.ts'
 import { refuse } from '../refuse.ts'
@@ -33,17 +38,23 @@ export function getBucketSettings(tx: Transaction, bucket: string): BucketSettin
 
 const noChange: SettingsChange = { set: noSettings, documents: [], removed: [] }
 
-/** Gives a new bucket its settings, and the cluster's default ownership unless `change` names or removes that setting. */
+/** Gives a new bucket its settings, and each default of the cluster whose setting `change` neither names nor removes. */
 export function initSettings(
   tx: Transaction,
   bucket: string,
   owner: Owner | undefined,
   change: SettingsChange | undefined,
 ): void {
-  const ownership = change?.set.ownership ?? getDefaults(tx).objectOwnership
-  if (change === undefined && ownership === undefined) return
-  const { set, ...rest } = change ?? noChange
-  storeChange(tx, bucket, { ...noSettings, owner }, { ...rest, set: { ...set, ownership } })
+  const defaults = getDefaults(tx)
+  const ownership = change?.set.ownership ?? defaults.objectOwnership
+  const abortsIdleUploads = tx.cluster().version >= bucketDefaultsVersion || undefined
+  if (change === undefined && ownership === undefined && abortsIdleUploads === undefined) return
+  const { set, minioCompatible = defaults.minioCompatible, ...rest } = change ?? noChange
+  const encryption = set.encryption ?? (defaults.encrypts ? 'cluster' : undefined)
+  // MinIO ignores the ACL of a new bucket.
+  const ignoresAcl = defaults.minioCompatible && !rest.removed.includes('minioCompatible')
+  const withDefaults = { ...set, ownership, encryption, acl: ignoresAcl ? undefined : set.acl }
+  storeChange(tx, bucket, { ...noSettings, owner, abortsIdleUploads }, { ...rest, minioCompatible, set: withDefaults })
 }
 
 const accessSettings = ['policy', 'acl', 'ownership', 'publicAccessBlock'] as const
@@ -72,6 +83,9 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
     removed.includes(name) ? undefined : (set[name] ?? (before as typeof set)[name])
   const feed = removed.includes('feed') ? undefined : (change.feed ?? before.feed)
   const minioCompatible = !removed.includes('minioCompatible') && (change.minioCompatible ?? before.minioCompatible)
+  const allowsAllOrigins =
+    minioCompatible &&
+    (before.minioCompatible ? before.allowsAllOrigins : tx.cluster().version >= bucketDefaultsVersion)
   const after: BucketSettings = {
     owner: before.owner,
     versioning: next('versioning'),
@@ -83,16 +97,12 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
     publicAccessBlock: next('publicAccessBlock'),
     ...(feed && { feed }),
     ...(minioCompatible && { minioCompatible }),
+    ...(allowsAllOrigins && { allowsAllOrigins }),
+    ...(before.abortsIdleUploads && { abortsIdleUploads: true }),
   }
   checkVersioning(bucket, before, after)
   checkSharing(bucket, set, after)
-  if (set.encryption !== undefined && getAccess(tx).masterKeyCheck === '') {
-    refuse(
-      'CONDITION_FAILED',
-      'encryption needs a master key: start the meta nodes with --master-key-file',
-      'no-master-key',
-    )
-  }
+  if (set.encryption !== undefined) requireMasterKey(tx)
   countWriters(tx, getBucketSettings(tx, bucket), after)
   tx.put(bucketKeys.settings(bucket), bucketSettingsRecord, after)
   if (feed !== undefined && before.feed === undefined) startFeed(tx, bucket)
@@ -105,6 +115,15 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
     if (name === 'lifecycle') tx.effect({ kind: 'lifecycle', bucket })
   }
   return after
+}
+
+export function requireMasterKey(tx: Transaction): void {
+  if (getAccess(tx).masterKeyCheck !== '') return
+  refuse(
+    'CONDITION_FAILED',
+    'encryption needs a master key: start the meta nodes with --master-key-file',
+    'no-master-key',
+  )
 }
 
 function checkVersioning(bucket: string, before: BucketSettings, after: BucketSettings): void {

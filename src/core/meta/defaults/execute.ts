@@ -7,6 +7,7 @@
 import { limitedCopies, noReplicaLimit } from '../../../model/disks/replica-limit.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import { copiesDefault } from '../../../model/limits.ts'
+import { requireMasterKey } from '../access/bucket-settings.ts'
 import { refuse } from '../refuse.ts'
 import { getChunk, putChunk, targetOf } from '../replicas/chunks.ts'
 import { getDisk } from '../replicas/nodes.ts'
@@ -27,7 +28,16 @@ export function executeDefaultsCommand(tx: Transaction, command: DefaultsCommand
   switch (command.kind) {
     case 'setDefaults': {
       const [objectOwnership] = [...command.objectOwnership, before.objectOwnership]
-      return putDefaults(tx, { replicaLimit: limitAfter(tx, before.replicaLimit, command), objectOwnership })
+      return putDefaults(tx, { ...before, replicaLimit: limitAfter(tx, before.replicaLimit, command), objectOwnership })
+    }
+    case 'setBucketDefaults': {
+      if (command.encrypts === true) requireMasterKey(tx)
+      const encrypts = (command.encrypts ?? before.encrypts) || undefined
+      return putDefaults(tx, {
+        ...before,
+        encrypts,
+        minioCompatible: (command.minioCompatible ?? before.minioCompatible) || undefined,
+      })
     }
     case 'raiseReplicaLimit':
       if (before.replicaLimit === noReplicaLimit || command.limit <= before.replicaLimit) return

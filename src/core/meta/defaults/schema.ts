@@ -1,7 +1,7 @@
 /** The cluster's defaults, and the index of chunks that wait for a higher replica limit. Both exist from cluster version 4. */
 
 import { allocateBytes, getU64, putU64, utf8 } from '../../../base/bytes.ts'
-import { bool, list, oneOf, struct, type TypeOf, uint } from '../../../base/schema.ts'
+import { bool, list, oneOf, struct, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import { noReplicaLimit, replicaModes } from '../../../model/disks/replica-limit.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import { objectOwnerships } from '../../../model/objects/bucket-config.ts'
@@ -11,12 +11,14 @@ export const defaultsKey: Uint8Array = utf8('2')
 
 const ownership = optional(oneOf(objectOwnerships))
 
-export const defaultsRecord = struct({
+const defaultsFields = struct({
   /** 1 to 3 in mode `grow`. */
   replicaLimit: uint,
   /** For new buckets that name none. */
   objectOwnership: ownership,
 })
+/** Since cluster version 6: new buckets get default encryption, and `minioCompatible`. */
+export const defaultsRecord = trailing(defaultsFields, { encrypts: bool, minioCompatible: bool })
 export type DefaultsRecord = TypeOf<typeof defaultsRecord>
 
 export const noDefaults: DefaultsRecord = { replicaLimit: noReplicaLimit, objectOwnership: undefined }
@@ -46,6 +48,11 @@ export const defaultsCommands = {
       objectOwnership: list(ownership),
       lowersReplicas: bool,
     }),
+  },
+  /** An absent field stays as it is. */
+  setBucketDefaults: {
+    tag: 1000,
+    body: struct({ nowMs: uint, encrypts: optional(bool), minioCompatible: optional(bool) }),
   },
   /** Ignored in mode `fixed`, and if the limit is as high already. */
   raiseReplicaLimit: { tag: 351, body: struct({ nowMs: uint, limit: uint }) },

@@ -4,6 +4,7 @@ import { loopbackHosts, type MachineNode } from '../../../model/enrollment/machi
 import type { RecordReader } from '../objects/versions.ts'
 import { isRemovedStorageNode, nodesOf, revokedMsOf } from './read.ts'
 import type { MachineRecord } from './schema.ts'
+import { withWildcards } from '../../../model/endpoint/names.ts'
 import { endpointHosts, noEndpoint } from '../../../model/endpoint/setting.ts'
 import { readEndpoint } from '../endpoint/execute.ts'
 
@@ -19,7 +20,7 @@ export function certifiedNodes(reader: RecordReader, machine: MachineRecord): Ce
   const { host, name, s3Names, lostMember } = machine
   const own = [host, name, ...loopbackHosts, ...s3Names]
   const shared = endpointHosts(readEndpoint(reader)?.setting ?? noEndpoint).filter((one) => !own.includes(one))
-  const hosts = { storage: [host], meta: [host, ...loopbackHosts], gateway: [...own, ...shared] }
+  const hosts = { storage: [host], meta: [host, ...loopbackHosts], gateway: withWildcards([...own, ...shared]) }
   return nodesOf(machine)
     .filter(({ role, id }) => !(role === 'storage' ? isRemovedStorageNode(reader, id) : role === 'meta' && lostMember))
     .map((node) => ({ ...node, hosts: hosts[node.role] }))

@@ -76,8 +76,19 @@ const settingFields = {
 /** `minioCompatible` needs cluster version 5. */
 const laterFields = { feed: feedConfig, minioCompatible: bool }
 
+/** Only `apply` sets these, from cluster version 6. So an upgrade changes no existing bucket. */
+const impliedFields = {
+  /** It has become `minioCompatible` since then, so it allows every origin unless it has CORS rules. */
+  allowsAllOrigins: bool,
+  /** It was created since then. */
+  abortsIdleUploads: bool,
+}
+
 /** If absent, `noSettings` applies. */
-export const bucketSettingsRecord = trailing(struct({ owner: optional(owner), ...settingFields }), laterFields)
+export const bucketSettingsRecord = trailing(struct({ owner: optional(owner), ...settingFields }), {
+  ...laterFields,
+  ...impliedFields,
+})
 export type BucketSettings = TypeOf<typeof bucketSettingsRecord>
 export const noSettings: BucketSettings = {
   owner: undefined,

@@ -91,6 +91,16 @@ export const uploadCommands = {
   },
   /** `abortUpload` is for the staged pages of a single put. */
   abortMultipart: { tag: 112, body: struct({ ...named, id: hexId }) },
+  /** `rulesIndex`: of the lifecycle rules that the leader read, or 0. `fingerprint`: of the parts that it saw. */
+  abortIdleUploads: {
+    tag: 1001,
+    body: struct({
+      nowMs: uint,
+      bucket: text,
+      rulesIndex: uint,
+      uploads: list(struct({ key: text, id: hexId, fingerprint: uint })),
+    }),
+  },
   /** Aborts uploads of a deleted bucket. */
   sweepUploads: {
     tag: 113,

@@ -3,7 +3,13 @@
 import { allowingHeaders, corsVary } from '../../../core/s3/buckets/cors.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
 import { corsMethods } from '../../../model/objects/check-settings.ts'
+import { minioCorsRule } from '../../../model/objects/origins.ts'
+import type { BucketDetails, CorsRule } from '../../../sdk/api/bucket-types.ts'
 import type { CorsHook, S3Call, S3Response } from '../call.ts'
+
+function rulesOf({ config, allowsAllOrigins }: BucketDetails): readonly CorsRule[] | undefined {
+  return config.cors ?? (allowsAllOrigins && [minioCorsRule])
+}
 
 export async function preflight(call: S3Call): Promise<S3Response> {
   const { origin, 'access-control-request-method': method, 'access-control-request-headers': headers } = call.headers
@@ -11,7 +17,7 @@ export async function preflight(call: S3Call): Promise<S3Response> {
   if (method === undefined || !corsMethods.some((one) => one === method)) {
     throw new S3Error('BadRequest', `Access-Control-Request-Method must be one of ${corsMethods.join(', ')}.`)
   }
-  const rules = call.bucketName === '' ? undefined : (await call.bucket()).config.cors
+  const rules = call.bucketName === '' ? undefined : rulesOf(await call.bucket())
   const allowing = allowingHeaders(rules ?? [], { origin, method, headers })
   if (allowing !== undefined) return { headers: allowing }
   const reason =
@@ -25,6 +31,6 @@ export const corsHeaders: CorsHook = async (call) => {
   const { origin, 'access-control-request-method': method = call.method } = call.headers
   if (origin === undefined || call.bucketName === '' || call.method === 'OPTIONS') return {}
   // The operation itself reports a missing bucket or an unreachable cluster.
-  const rules = (await call.bucket().catch(() => undefined))?.config.cors
+  const rules = await call.bucket().then(rulesOf, () => undefined)
   return rules === undefined ? {} : (allowingHeaders(rules, { origin, method }) ?? corsVary)
 }

@@ -4,9 +4,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { aclAliases } from '../../../core/auth/deny/acl-keys.ts'
 import { checkNewBucketName, settingsOfDocument, settingsOfHeaders } from '../../../core/s3/buckets/creation.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
-import { privateAcl } from '../../../core/s3/objects/acl.ts'
+import { grantsOfHeaders, privateAcl } from '../../../core/s3/objects/acl.ts'
 import { parseXml } from '../../../core/s3/request/xml-reader.ts'
-import { grantsOthers, isSameUser } from '../../../model/access/acl.ts'
+import { grantsOthers } from '../../../model/access/acl.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { settingNames } from '../../../model/objects/bucket-config.ts'
 import type { BucketConfig } from '../../../sdk/api/bucket-types.ts'
@@ -15,10 +15,7 @@ import { aclOfHeaders } from '../objects/shared/request-acl.ts'
 
 const documentBytesMax = 64 * 1024
 
-async function requestedSettings(call: S3Call): Promise<BucketConfig> {
-  // A policy can restrict the location, so this small body is read before the request is authorized.
-  const body = await call.payload.bytes(documentBytesMax)
-  const described = body.length === 0 ? {} : settingsOfDocument(parseXml(body, 'CreateBucketConfiguration'))
+async function authorizedSettings(call: S3Call, described: BucketConfig): Promise<BucketConfig> {
   const creation = { action: 's3:CreateBucket', context: { 's3:LocationConstraint': described.region } }
   await call.authorize(creation)
   const config = { ...described, ...settingsOfHeaders(call.headers) }
@@ -46,12 +43,10 @@ async function requestedSettings(call: S3Call): Promise<BucketConfig> {
   return acl === undefined ? config : { ...config, acl }
 }
 
-/** Creating one's own bucket again succeeds, unless the request asks for a setting that the bucket does not have. */
+/** Creating a bucket that one uses succeeds, unless the request asks for a setting that the bucket does not have. */
 async function checkExisting(call: S3Call, wanted: BucketConfig): Promise<void> {
-  const { owner, config } = await call.store.buckets.get(call.bucketName, { signal: call.signal })
+  const { config } = await call.store.buckets.get(call.bucketName, { signal: call.signal })
   const fields = { BucketName: call.bucketName }
-  const isOwn = owner === undefined ? await call.allows({ action: 's3:ListBucket' }) : isSameUser(owner, call.user)
-  if (!isOwn) throw new S3Error('BucketAlreadyExists', 'The requested bucket name is not available.', { fields })
   const actual: BucketConfig = {
     region: call.region,
     acl: privateAcl(call.ownerOfNewBucket()),
@@ -66,17 +61,40 @@ async function checkExisting(call: S3Call, wanted: BucketConfig): Promise<void> 
   throw new S3Error('BucketAlreadyOwnedByYou', message, { fields })
 }
 
-export async function createBucket(call: S3Call): Promise<S3Response> {
-  checkNewBucketName(call.bucketName)
-  const config = await requestedSettings(call)
+/** Many clients create their bucket at each start. That changes nothing, so it needs no right beyond using the bucket. */
+async function confirmExisting(call: S3Call, described: BucketConfig): Promise<void> {
+  const isPrivate = (call.headers['x-amz-acl'] || 'private') === 'private' && !grantsOfHeaders(call.headers)
+  const acl = isPrivate ? undefined : await aclOfHeaders(call, call.headers, call.user)
+  await checkExisting(call, { ...described, ...settingsOfHeaders(call.headers), ...(acl && { acl }) })
+}
+
+async function create(call: S3Call, config: BucketConfig): Promise<void> {
   try {
     await call.store.buckets.create(call.bucketName, { owner: call.ownerOfNewBucket(), config, signal: call.signal })
   } catch (error) {
     if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
     call.bucketChanged()
+    const { owner } = await call.bucket()
+    if (!(await call.usesBucket()) && (owner !== undefined || !(await call.allows({ action: 's3:ListBucket' })))) {
+      const fields = { BucketName: call.bucketName }
+      throw new S3Error('BucketAlreadyExists', 'The requested bucket name is not available.', { fields })
+    }
     await checkExisting(call, config)
   } finally {
     call.bucketChanged()
   }
+}
+
+export async function createBucket(call: S3Call): Promise<S3Response> {
+  checkNewBucketName(call.bucketName)
+  // A policy can restrict the location, so this small body is read before the request is authorized.
+  const body = await call.payload.bytes(documentBytesMax)
+  const described = body.length === 0 ? {} : settingsOfDocument(parseXml(body, 'CreateBucketConfiguration'))
+  const mayCreate = await call.allows({
+    action: 's3:CreateBucket',
+    context: { 's3:LocationConstraint': described.region },
+  })
+  if (!mayCreate && (await call.usesBucket())) await confirmExisting(call, described)
+  else await create(call, await authorizedSettings(call, described))
   return { headers: { location: `/${call.bucketName}` } }
 }

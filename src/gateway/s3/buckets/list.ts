@@ -7,6 +7,8 @@ import type { S3Call, S3Response } from '../call.ts'
 import { isoDate } from '../objects/shared/response-headers.ts'
 
 const pageMax = 10_000
+const unknownHost =
+  'The request lists objects, but this server finds no bucket in its host name. Use path style, or run "holdfast address set --name NAME" for BUCKET.NAME.'
 
 function limitOf(text = String(pageMax)): number {
   if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= pageMax) return Number(text)
@@ -27,6 +29,8 @@ async function regionOf(call: S3Call, name: string): Promise<string | undefined>
 
 /** The continuation token is the name of the last bucket of a page. */
 export async function listBuckets(call: S3Call): Promise<S3Response> {
+  // A client would take the list of buckets for an empty list of objects.
+  if (call.query.has('list-type')) throw new S3Error('InvalidRequest', unknownHost)
   const visible = await call.visibleBuckets()
   const limit = limitOf(call.query.get('max-buckets'))
   const [prefix, region] = [call.query.get('prefix'), call.query.get('bucket-region')]

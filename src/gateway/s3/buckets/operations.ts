@@ -9,7 +9,10 @@ import { currentBucket, settingOperations } from './settings.ts'
 import { unsupportedOperations } from './unsupported.ts'
 
 async function headBucket(call: S3Call): Promise<S3Response> {
-  await call.authorize({ action: 's3:ListBucket' })
+  // A user with a grant on a prefix may not list the bucket, but its client checks the bucket first.
+  const listing = { action: 's3:ListBucket' }
+  if (!(await call.allows(listing)) && !(await call.allows({ action: 's3:GetBucketLocation' })))
+    await call.authorize(listing)
   const { config } = await currentBucket(call)
   return { headers: { 'x-amz-bucket-region': config.region ?? call.region } }
 }

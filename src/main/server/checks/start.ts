@@ -36,7 +36,8 @@ import { checkPorts, checkReachable } from './ports.ts'
 import { countsOf, withinFreePorts } from './processes.ts'
 import { disksOfLastRun, lastClusterFile, recallSettings } from './saved-settings.ts'
 import { enrollmentEnv } from '../../enrollment/compose.ts'
-import { withMinioUrls } from '../endpoint/minio-urls.ts'
+import { minioUrlVariables, withMinioUrls } from '../endpoint/minio-urls.ts'
+import { ignoredVariables } from '../setup/minio-variables.ts'
 
 export interface CheckedStart {
   readonly action: Action
@@ -142,6 +143,8 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
     place: await choosePlace(settings, isUnplaced ? [] : undefined),
   }
   const complete = withMinioUrls(placed, environment, warnings)
+  const readsKey = presets.rootKey === undefined || presets.isMinioKey === true
+  warnings.push(...ignoredVariables(environment, minioUrlVariables(placed), readsKey))
   const layout = { settings: complete, addresses: addressesOf(complete, place) }
   const disks = await inspectDisks(disksEnv, settings)
   const keptNodes = keptStorageNodes(action, disks, joined?.assignment.storageIds)

@@ -5,10 +5,7 @@
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { rootCertificates } from 'node:tls'
-
-/** Of Debian and Alpine, and of Red Hat. They include a company's own CAs, which those of Node.js do not. */
-const systemFiles = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt']
+import { systemCas } from '../../../config/system-cas.ts'
 
 function bundlePath(dir: string): string {
   return resolve(dir, 'ca-bundle.pem')
@@ -25,7 +22,7 @@ function textOf(path: string): string {
 /** `ca` is the path of the cluster's CA. */
 export function refreshBundle(dir: string, ca: string): void {
   const path = bundlePath(dir)
-  const text = `${textOf(ca)}\n${systemFiles.map(textOf).find(Boolean) ?? `${rootCertificates.join('\n')}\n`}`
+  const text = `${textOf(ca)}\n${systemCas()}`
   if (textOf(path) === text) return
   writeFileSync(`${path}.part`, text)
   renameSync(`${path}.part`, path)

@@ -1,6 +1,7 @@
 /** Lets the gateway and the console of a server follow the endpoint setting without a restart. */
 
 import { parseRange } from '../../../core/auth/ip-address.ts'
+import type { Site } from '../../../core/s3/request/head.ts'
 import { type ClusterPublic, readClusterFile } from '../../local/cluster-file.ts'
 
 export const rereadMs = 1000
@@ -18,6 +19,24 @@ export function followPublic(dir: string | undefined): () => ClusterPublic | und
       // A damaged file must fail no request, so the last setting stays.
     }
     return current
+  }
+}
+
+/** Adds the server's current names to the domains of `given`. */
+export function followNames(published: () => Pick<ClusterPublic, 'domains'> | undefined, given: Site): Site {
+  let own: readonly string[] | undefined
+  let all = given.domains
+  return {
+    isTrustedProxy: given.isTrustedProxy,
+    givenDomains: given.domains,
+    get domains() {
+      const names = published()?.domains
+      // A name under a given domain is a bucket.
+      const isBucket = (name: string): boolean => given.domains.some((domain) => name.endsWith(`.${domain}`))
+      if (names !== own) all = [...given.domains, ...(names ?? []).filter((name) => !isBucket(name))]
+      own = names
+      return all
+    },
   }
 }
 

@@ -1,7 +1,8 @@
-/** The public URLs of a compose file that was written for MinIO. */
+/** The public URLs and the domains of a compose file that was written for MinIO. */
 
 import type { Environment } from '../../../config/environment.ts'
 import { checkedUrl } from '../../../core/endpoint/checks.ts'
+import { domainsOf } from '../../../model/endpoint/names.ts'
 import { asStoreError } from '../../../model/errors.ts'
 import type { ServerSettings } from '../settings.ts'
 
@@ -9,6 +10,15 @@ const variables = [
   { name: 'MINIO_SERVER_URL', option: 'public-url', part: 'url', service: 'S3' },
   { name: 'MINIO_BROWSER_REDIRECT_URL', option: 'console-url', part: 'consoleUrl', service: 'the console' },
 ] as const
+
+const domainVariable = 'MINIO_DOMAIN'
+
+/** Those that `withMinioUrls` reads. */
+export function minioUrlVariables({ single, saved }: ServerSettings): string[] {
+  return single
+    ? [domainVariable, ...variables.flatMap(({ name, option }) => (saved[option] === undefined ? name : []))]
+    : []
+}
 
 /**
  * Only a single process reads the variables, because elsewhere they may be meant for a MinIO on the same machine. They are
@@ -27,5 +37,6 @@ export function withMinioUrls(settings: ServerSettings, environment: Environment
       warnings.push(`${name} is ignored: ${asStoreError(error, 'check it').message}`)
     }
   }
-  return { ...settings, urls }
+  const domains = settings.single ? (environment[domainVariable] ?? '').split(',').map((name) => name.trim()) : []
+  return { ...settings, urls, s3Names: [...new Set([...settings.s3Names, ...domainsOf(domains)])] }
 }

@@ -2,7 +2,8 @@
 
 import { isIP } from 'node:net'
 import { isLoopbackHost } from '../../../model/address.ts'
-import { noEndpoint, publicUrls, type WebPorts } from '../../../model/endpoint/setting.ts'
+import { domainsOf } from '../../../model/endpoint/names.ts'
+import { endpointHosts, noEndpoint, publicUrls, type WebPorts } from '../../../model/endpoint/setting.ts'
 import type { Assignment } from '../../../model/enrollment/machines.ts'
 import type { ClusterPublic } from '../../local/cluster-file.ts'
 import { isWildcard } from '../addresses.ts'
@@ -19,13 +20,15 @@ function linkHost({ settings, addresses: { webHost, webListen } }: Layout): stri
   return (isUseless && settings.s3Names.find((name) => !name.includes('*'))) || webHost
 }
 
-export function publicEntry(layout: Layout, { endpoint }: Pick<Assignment, 'endpoint'>): ClusterPublic {
+export function publicEntry(layout: Layout, { endpoint, name }: Pick<Assignment, 'endpoint' | 'name'>): ClusterPublic {
   const setting = endpoint ?? noEndpoint
   const urls = publicUrls(setting, layout.settings.urls, webPortsOf(layout))
+  const { host, webNames } = layout.addresses
   return {
     ...urls,
     linkUrl: urls.url || s3Endpoint(layout, linkHost(layout)),
     mayBeProxy: (setting.url || layout.settings.urls.url) !== '',
     trustedProxies: setting.trustedProxies,
+    domains: domainsOf([...endpointHosts(setting), ...webNames, host, name, 'localhost']),
   }
 }

@@ -11,13 +11,13 @@ import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { writePrivate } from '../../../config/private-file.ts'
 import { alwaysValid, type CertificateAndKey, createAuthority } from '../../../drivers/tls/issue.ts'
-import type { Credentials } from '../../../model/access/security.ts'
 import type { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import { checkUnusedDisks, leftovers, prepareCluster, tokenName } from '../../../server/start/init.ts'
 import { type SavedState, stateFileNames } from '../../../server/start/saved-state.ts'
 import { makeDirectory } from '../../process/directories.ts'
 import { checkUnusedDirectory } from '../checks/directories.ts'
 import type { CheckedStart } from '../checks/start.ts'
+import type { Presets } from '../presets.ts'
 import { joinOwnCluster, writeMasterKey } from './first-member.ts'
 import type { Setup } from './join.ts'
 import { masterKeyBytes } from '../../../model/access/key-ring.ts'
@@ -37,14 +37,18 @@ export function newAuthority(): Promise<CertificateAndKey> {
 
 async function createCluster(
   setup: Setup,
-  given: { readonly rootKey: Credentials | undefined; readonly masterKey: Uint8Array | undefined },
+  given: Pick<Presets, 'rootKey' | 'isMinioKey'> & { readonly masterKey: Uint8Array | undefined },
 ): Promise<Enrollment> {
   const { signal, layout } = setup
   const { dir, certificateMs, single } = layout.settings
   await writeMasterKey(dir, given.masterKey ?? randomBytes(masterKeyBytes))
   const authority = await newAuthority()
   return joinOwnCluster(setup, { authority, metaId: setup.request.name }, async (store) => {
-    await prepareCluster(store, { authority, rootKey: given.rootKey, certificateMs }, signal)
+    await prepareCluster(
+      store,
+      { authority, rootKey: given.rootKey, minioCompatible: given.isMinioKey, certificateMs },
+      signal,
+    )
     if (!single) writePrivate(tokenPath(dir), `${(await store.admin.tokens.create({ signal })).token}\n`, renameSync)
   })
 }
@@ -80,6 +84,6 @@ export async function initCluster(
   checkUnusedDirectory(state, settings, 'init')
   const minioKey = presets.isMinioKey && presets.rootKey && { id: presets.rootKey.accessKeyId }
   return inEmptyDirectory(state, setup, { unfinished: 'init', minioKey }, () =>
-    createCluster(setup, { rootKey: presets.rootKey, masterKey: masterKeys[0] }),
+    createCluster(setup, { ...presets, masterKey: masterKeys[0] }),
   )
 }

@@ -3,7 +3,7 @@
  *
  * Things expire only at midnight, so a bucket is scanned then and when its rules change. A new leader continues the
  * stored pass (passes.ts).
- * Without rules there is no timer and no scan. `apply` enforces what must stay (core/meta/objects/expire.ts).
+ * Without rules there is no scan of objects. `apply` enforces what must stay (core/meta/objects/expire.ts).
  */
 
 import { toHex } from '../../../base/bytes.ts'
@@ -14,10 +14,11 @@ import { StoreError } from '../../../model/errors.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import type { LifecycleRule } from '../../../model/objects/bucket-config.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
+import { isFuture, startOf } from './dates.ts'
+import { IdleUploads } from './idle-uploads.ts'
 import { findExpired, type Scan, stepRecords } from './find-expired.ts'
 import { type Preview, previewExpiry } from './preview.ts'
 import { holdStepMs, isPostdated } from '../../../core/meta/time/hold.ts'
-import { shiftOf } from '../../../core/time/backdating.ts'
 import type { LifecyclePass } from '../../../core/meta/work/schema.ts'
 import { passFor, savePass } from './passes.ts'
 
@@ -33,6 +34,7 @@ const previewsMax = 2
 const saveMs = 5000
 
 export class Lifecycle {
+  readonly idleUploads: IdleUploads
   readonly #context: LeaderContext
   readonly #dayMs: number
   readonly #worker: Worker
@@ -51,9 +53,10 @@ export class Lifecycle {
     this.#context = context
     this.#dayMs = context.config.lifecycleDayMs ?? calendarDayMs
     this.#worker = new Worker(context, 'apply lifecycle rules', () => this.#scanWaiting())
+    this.idleUploads = new IdleUploads(context)
     this.#midnight = new Alarm(context, () => this.start())
     this.#retry = new Alarm(context, () => {
-      for (const bucket of this.#owed.keys()) this.rulesSet(bucket)
+      for (const bucket of this.#owed.keys()) this.#repeat(bucket)
     })
   }
 
@@ -65,11 +68,17 @@ export class Lifecycle {
   /** At the start of a term, and when deletes are no longer held. */
   start(): void {
     if (this.#context.version < s3Version) return
+    this.idleUploads.start()
     this.#wantsAll = true
     this.#worker.kick()
   }
 
   rulesSet(bucket: string): void {
+    this.idleUploads.start()
+    this.#repeat(bucket)
+  }
+
+  #repeat(bucket: string): void {
     if (this.#context.deletesHeld) return
     this.#waiting.add(bucket)
     this.#repeated.add(bucket)
@@ -137,7 +146,7 @@ export class Lifecycle {
     const today = { rulesIndex: document.index, role, midnightMs: Math.floor(nowMs / dayMs) * dayMs }
     const begun = passFor(context, bucket, today, isRepeated)
     const pass = begun.cursor === undefined ? begun : await this.#finish(bucket, scan, begun)
-    if (pass === undefined) return this.rulesSet(bucket)
+    if (pass === undefined) return this.#repeat(bucket)
     if (pass.midnightMs < today.midnightMs) this.#waiting.add(bucket)
     if (pass.owed === 0) return void this.#owed.delete(bucket)
     this.#owed.set(bucket, pass.owed)
@@ -181,13 +190,13 @@ export class Lifecycle {
     return ended
   }
 
-  /** Both times come from the applied state, where one entry sets the time back and records the step. */
   #dates(number: number): Pick<Scan, 'side' | 'isFuture' | 'startOf'> {
     const context = this.#context
-    const isFuture = (dateMs: number): boolean => isPostdated(dateMs, context.committedMs)
-    const startOf = (dateMs: number): number =>
-      isFuture(dateMs) ? context.points.time().steppedMs || dateMs : dateMs + shiftOf(context.time.backdated, dateMs)
-    return { side: context.points.pairing(number)?.side, isFuture, startOf }
+    return {
+      side: context.points.pairing(number)?.side,
+      isFuture: (dateMs) => isFuture(context, dateMs),
+      startOf: (dateMs) => startOf(context, dateMs),
+    }
   }
 
   #guard(bucket: string, number: number): ReturnType<typeof expiryGuard> {

@@ -20,6 +20,7 @@ import type { Incidents } from '../incidents/incidents.ts'
 import type { ToleranceReport } from '../machines/tolerance.ts'
 import type { Erasure } from '../erasure/erasure.ts'
 import type { OverdueWork } from './overdue-work.ts'
+import type { IdleUploads } from '../lifecycle/idle-uploads.ts'
 import type { SpaceReport } from './space-report.ts'
 import type { Repair } from '../repair/repair.ts'
 import type { ActiveHold } from '../repair/holds.ts'
@@ -71,6 +72,7 @@ export interface StatusSources {
   readonly overdue: OverdueWork
   readonly erasure: Pick<Erasure, 'findings' | 'skippedBytes'>
   readonly work: LongWork
+  readonly idleUploads: Pick<IdleUploads, 'describe' | 'notices'>
   /** True when every chunk's spread was checked since the term began and since the failure domains last changed. */
   readonly sawAll: () => boolean
 }
@@ -92,7 +94,7 @@ export interface Counts {
 }
 
 export async function controlStatus(context: LeaderContext, sources: StatusSources): Promise<ControlStatus> {
-  const { space, codes: putCodes } = await sources.space.status()
+  const { space, codes: putCodes } = await sources.space.status(sources.idleUploads.describe())
   const applied = await context.queries.applied()
   const findings = (await context.queries.findings()).sort((a, b) => b.foundMs - a.foundMs || a.chunk - b.chunk)
   const open = await openOf(context.queries, findings)
@@ -133,6 +135,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
       ...smartNotices(sources.topology),
       ...overdue.notices,
       ...backlog.notices,
+      ...sources.idleUploads.notices(),
       ...notices,
     ],
     canLose,

@@ -53,7 +53,8 @@ export class SpaceReport {
     })
   }
 
-  async status(): Promise<{ space?: holdfast.v1.SpaceUsage.$Properties; codes: HealthFinding[] }> {
+  /** `idleUploads` describes those that take space. */
+  async status(idleUploads?: string): Promise<{ space?: holdfast.v1.SpaceUsage.$Properties; codes: HealthFinding[] }> {
     await this.#usage.read()
     const codes = this.putCodes()
     const warnings = this.warnings.status(
@@ -64,7 +65,8 @@ export class SpaceReport {
     for (const [at, code] of codes.entries()) {
       if (!code.summary.includes(fullAdvice)) continue
       const advice = this.#heldAdvice() ?? (await this.#liveAdvice())
-      codes[at] = { ...code, summary: code.summary.replace(fullAdvice, advice) }
+      const summary = code.summary.replace(fullAdvice, advice)
+      codes[at] = { ...code, summary: idleUploads === undefined ? summary : `${summary}; ${idleUploads}` }
     }
     const { filesystems, freeForNewBytes: freeBytes } = this.#topology.space()
     if (filesystems === 0) return { codes }

@@ -1,12 +1,18 @@
 /** The admin calls for the cluster's defaults. */
 
 import { replicaModes } from '../../../model/disks/replica-limit.ts'
-import { objectOwnerships } from '../../../model/objects/bucket-config.ts'
+import { bucketDefaultsVersion, objectOwnerships } from '../../../model/objects/bucket-config.ts'
 import { nameOf } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
+import { recordMasterKey } from '../data/bucket-calls.ts'
+import { requireVersion } from '../proposals.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { proposeTo } from '../propose.ts'
+
+function switchOf(text: string, field: string): boolean | undefined {
+  return text === '' ? undefined : nameOf(text, ['on', 'off'], field) === 'on'
+}
 
 /** `barrier` resolves when everything acknowledged before the call is applied locally. */
 export function createDefaultsCalls(
@@ -14,15 +20,24 @@ export function createDefaultsCalls(
   barrier: (caller: Caller) => Promise<void>,
 ): Pick<MetaCalls, 'getDefaults' | 'setDefaults'> {
   const describe = (): holdfast.v1.DefaultsReply.$Properties => {
-    const { replicaLimit, objectOwnership = '' } = deps.machine.points.defaults()
-    return { replicaLimit, objectOwnership }
+    const {
+      replicaLimit,
+      objectOwnership = '',
+      encrypts = false,
+      minioCompatible = false,
+    } = deps.machine.points.defaults()
+    return { replicaLimit, objectOwnership, encryption: encrypts, minioCompatible }
   }
   return {
     getDefaults: async (_request, _ticket, caller) => {
       await barrier(caller)
       return describe()
     },
-    setDefaults: async ({ replicas, objectOwnership, lowerReplicas }, _ticket, caller) => {
+    setDefaults: async ({ replicas, objectOwnership, lowerReplicas, encryption, minioCompatible }, _ticket, caller) => {
+      const switches = {
+        encrypts: switchOf(encryption, 'encryption'),
+        minioCompatible: switchOf(minioCompatible, 'minio_compatible'),
+      }
       const named = objectOwnership === '' ? [] : [objectOwnership]
       const ownerships = named.map((name) => nameOf(name, [...objectOwnerships, 'none'], 'object_ownership'))
       const command = {
@@ -32,6 +47,11 @@ export function createDefaultsCalls(
         objectOwnership: ownerships.map((name) => (name === 'none' ? undefined : name)),
         lowersReplicas: lowerReplicas,
       } as const
+      if ((switches.encrypts ?? switches.minioCompatible) !== undefined) {
+        requireVersion(bucketDefaultsVersion, deps.machine.cluster()?.version)
+        if (switches.encrypts === true) await recordMasterKey(deps)
+        await proposeTo(deps, { kind: 'setBucketDefaults', nowMs: command.nowMs, ...switches }, undefined, caller)
+      }
       await proposeTo(deps, command, undefined, caller)
       return describe()
     },

@@ -11,6 +11,7 @@ import { checkBucketName } from '../../../model/names.ts'
 import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
 import {
   type BucketChange,
+  bucketDefaultsVersion,
   bucketKeyVersion,
   documentNames,
   settingNames,
@@ -45,7 +46,7 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
   }
   const create = async (command: Creation, ticket: Ticket | undefined, caller: Caller) => {
     const { name, nowMs } = command
-    if (command.kind === 'createOwnedBucket') await recordKeyFor(deps, command.change)
+    if (command.kind === 'createOwnedBucket' && command.change.set.encryption) await recordMasterKey(deps)
     const reply = await proposeTo(deps, command, ticket, caller)
     const createdMs = reply.kind === 'bucket' ? reply.createdMs : (deps.machine.points.bucket(name)?.createdMs ?? nowMs)
     const owner = command.kind === 'createOwnedBucket' ? command.owner : undefined
@@ -65,7 +66,10 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
     createConfiguredBucket: async (request, ticket, caller) => {
       const plain = toCreateBucket(request, now())
       const owner = request.owner ? toOwner(request.owner) : creatorOf(caller, plain.name)
-      const config = parseBucketChange(request.config)
+      const { minioCompatible, ...given } = parseBucketChange(request.config)
+      // An earlier cluster version has no such default to keep away.
+      const hasDefault = (deps.machine.cluster()?.version ?? 0) >= bucketDefaultsVersion
+      const config = minioCompatible || (hasDefault && minioCompatible === null) ? { ...given, minioCompatible } : given
       // As in Amazon S3, object lock on a new bucket enables versioning.
       const change = await checked(
         plain.name,
@@ -88,7 +92,7 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
         change: await checked(name, parseBucketChange(change), caller),
       } as const
       if (command.change.minioCompatible) await refuseLeadingSlashes(deps, name)
-      await recordKeyFor(deps, command.change)
+      if (command.change.set.encryption) await recordMasterKey(deps)
       await proposeTo(deps, command, ticket, caller)
       return describeBucket(deps, name)
     },
@@ -115,9 +119,9 @@ async function refuseLeadingSlashes({ machine: { points, queries } }: HandlerDep
 }
 
 /** Default encryption needs a recorded master key, and a cluster in mode `off` records it only on its first use. */
-async function recordKeyFor(deps: HandlerDeps, { set }: SettingsChange): Promise<void> {
+export async function recordMasterKey(deps: HandlerDeps): Promise<void> {
   const { security, clock } = deps.env
-  if (set.encryption === undefined || security?.masterKey === undefined || security.configured !== 'off') return
+  if (security?.masterKey === undefined || security.configured !== 'off') return
   requireLeader(deps)
   if (deps.machine.points.access().masterKeyCheck !== '') return
   const check = masterKeyCheck(security.crypto, security.masterKey)
@@ -177,7 +181,7 @@ async function describeBucket({ machine }: HandlerDeps, name: string): Promise<h
   const bucket = machine.points.bucket(name)
   if (bucket === undefined) throw await bucketNotFound(machine.queries, name)
   const stored = machine.points.bucketSettings(name)
-  const { owner, policy, ...settings } = stored
+  const { owner, policy, allowsAllOrigins = false, abortsIdleUploads = false, ...settings } = stored
   const config: Record<string, unknown> = { ...settings, policy: policy?.document }
   for (const setting of stored === noSettings ? [] : documentNames) {
     const json = machine.points.bucketDocument(setting, name)
@@ -190,5 +194,7 @@ async function describeBucket({ machine }: HandlerDeps, name: string): Promise<h
     ...(owner && { owner }),
     config: JSON.stringify(config),
     defaultOwnership,
+    allowsAllOrigins,
+    abortsIdleUploads,
   }
 }

@@ -115,11 +115,12 @@ export function planBucket(plan: Plan, wanted: WantedBucket, observed: Observed,
   const change: BucketChange = Object.fromEntries(changed.map((setting) => [setting, settings[setting]]))
   const place = changed.length === 1 ? field.near(changed[0] ?? '') : field
   if (found === undefined) {
-    // `ownership: none` keeps the cluster's default away.
+    // A setting that the file turns off keeps the cluster's default away.
+    const { ownership, encryption, minioCompatible } = settings
     plan.call(field, 'createConfiguredBucket', {
       name,
       commitId,
-      config: JSON.stringify({ ...change, ownership: settings.ownership }),
+      config: JSON.stringify({ ...change, ownership, encryption, minioCompatible }),
     })
   } else if (changed.length > 0) plan.call(place, 'configureBucket', { name, change: JSON.stringify(change) })
   if (change.policy) plan.warn(field.near('policy'), wanted.policyWarnings)

@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
+import { userMetadataOf } from '../../../../src/core/meta/schema/records.ts'
 import { growthPerDay, type Period, untilFull, withMeasurement } from '../../../../src/core/space/forecast.ts'
 import { elect, findingsOf, hour, passHours, slowWorld } from '../../tasks/kit.ts'
 import type { ControlWorld } from '../world.ts'
@@ -66,6 +67,15 @@ describe('controllers: warnings of space', () => {
     expect((await world.control.status()).verdict).to.equal('degraded')
     expect(await warningWith(2, 60, 5.5)).to.be.a('string')
     expect(await warningWith(2, 60, 7)).to.equal(undefined)
+  })
+
+  it('name the uploads that their clients have left', async () => {
+    world = await slowWorld('abc', { spaceWarningBytes: 5 * gib, lifecycleDayMs: 2400 })
+    await world.propose({ kind: 'createBucket', name: 'dumps', commitId: '1'.repeat(32) })
+    const upload = { bucket: 'dumps', key: 'a', attributes: {}, contentType: 'a/b', metadata: userMetadataOf([]) }
+    await world.propose({ kind: 'createUpload', commitId: '2'.repeat(32), ...upload })
+    await world.advance(8 * 2400)
+    expect(await warningWith(2, 60, 1)).to.match(/1 in bucket dumps .*bucket lifecycle dumps --abort-uploads 7/)
   })
 
   it('ignore a full machine while three others have room', async () => {

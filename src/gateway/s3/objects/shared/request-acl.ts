@@ -10,6 +10,9 @@ import type { AclGrant, Owner } from '../../../../sdk/api/object-types.ts'
 import type { Authorizer, S3Call } from '../../call.ts'
 import { sharingGrants } from '../../../../core/auth/deny/acl-keys.ts'
 
+const noAcls =
+  'The bucket does not allow ACLs. Send none, or have an administrator run "holdfast bucket minio-compatible BUCKET on", which accepts and ignores them. A bucket policy makes objects public.'
+
 type Users = Pick<Authorizer, 'findUser'>
 
 async function resolved(users: Users, grants: readonly NamedGrant[]): Promise<AclGrant[]> {
@@ -59,7 +62,7 @@ export async function aclOfRequest(
 /** Throws if the bucket's ownership setting or public access block refuses the ACL that came with these headers. */
 export function checkAclAllowed(config: BucketConfig, headers: RequestHeaders, acl: readonly AclGrant[]): void {
   if (config.ownership === 'BucketOwnerEnforced' && headers['x-amz-acl'] !== 'bucket-owner-full-control') {
-    throw new S3Error('AccessControlListNotSupported', 'The bucket does not allow ACLs')
+    throw new S3Error('AccessControlListNotSupported', noAcls)
   }
   if (config.publicAccessBlock?.blockPublicAcls === true && isPublicAcl(acl)) {
     throw new S3Error('AccessDenied', 'The public access block of the bucket refuses public ACLs')

@@ -1,0 +1,114 @@
+/**
+ * Explains a refused request to the operator, because applications hide S3's errors.
+ *
+ * Invariant: a command has only names that were checked, and quotes them. No command makes data public.
+ */
+
+import { shellWord } from '../../base/shell-word.ts'
+import type { S3Error } from '../../core/s3/errors.ts'
+import { isOrigin } from '../../model/objects/origins.ts'
+import type { RefusalGroup } from '../../model/usage/refusals.ts'
+import { Denied, type GatewayAccess, isBucketName } from '../access/gateway-access.ts'
+import { Throttled } from '../access/request-limits.ts'
+import type { Progress } from './calls.ts'
+
+type Cause = Pick<RefusalGroup, 'subject' | 'reason' | 'command'>
+type Names = Pick<RefusalGroup, 'user' | 'bucket'>
+
+/** A client that has swapped its id and its secret must not show the secret to the operator. */
+const unknownKeyChars = 4
+/** The other statuses report the state of an object, or a failure of the cluster. */
+const refusingStatuses: ReadonlySet<number> = new Set([400, 403, 405, 411, 501])
+/** The client has left or stalled. */
+const ofConnection: ReadonlySet<string> = new Set(['IncompleteBody', 'RequestTimeout'])
+
+function holdfast(...words: readonly string[]): string {
+  return words.includes('') ? '' : ['holdfast', ...words.map(shellWord)].join(' ')
+}
+
+function causeOfDenial({ action, missing }: Denied, { user, bucket }: Names): Cause {
+  const cause = (reason: string, command: string): Cause => ({ subject: action, reason, command })
+  if (user === '') {
+    const reason = `a request without a key needs ${action}. A bucket policy can allow that to everyone, so check what it publishes`
+    return cause(reason, holdfast('bucket', 'policy', bucket, 'FILE'))
+  }
+  if (missing === undefined)
+    return cause(`a Deny or the key's own policy forbids ${action}`, holdfast('policy', 'check', user, action, bucket))
+  if (action === 's3:CreateBucket') {
+    const command = bucket && `${holdfast('mb', bucket)}; ${holdfast('grant', user, 'write', bucket)}`
+    return cause('the user may not create this bucket', command)
+  }
+  const { level } = missing
+  const more = level === 'full' ? '. That grant also lets it publish, configure and delete the bucket' : ''
+  return cause(
+    `the user lacks ${action} in bucket ${missing.bucket}${more}`,
+    holdfast('grant', user, level, missing.bucket),
+  )
+}
+
+function causeOf(failure: S3Error, names: Names, { claimed, operation }: Progress): Cause {
+  if (failure instanceof Denied) return causeOfDenial(failure, names)
+  const { user, bucket } = names
+  const cause = (command: string, reason = failure.message): Cause => ({ subject: '', reason, command })
+  if (failure instanceof Throttled) return cause(holdfast('user', 'limit', user, 'none'))
+  switch (failure.code) {
+    case 'InvalidAccessKeyId':
+      return cause(holdfast('key', 'add', 'USER'))
+    case 'SignatureDoesNotMatch':
+      return cause(
+        holdfast('key', 'add', claimed?.user ?? ''),
+        'the secret is wrong, or a proxy changes the Host header or the path',
+      )
+    case 'RequestTimeTooSkewed':
+      return cause(holdfast('clock', 'status'), "the client's clock differs from the cluster's: correct the wrong one")
+    case 'NoSuchBucket':
+      return cause(holdfast('mb', bucket))
+    case 'AccessControlListNotSupported':
+      return cause(
+        holdfast('bucket', 'minio-compatible', bucket, 'on'),
+        'the request has an ACL, and the bucket takes none',
+      )
+    case 'QuotaExceeded':
+      return cause(holdfast('quota', 'set', bucket, '--bytes', 'SIZE'))
+    default:
+      return { ...cause(''), subject: operation?.name ?? '' }
+  }
+}
+
+function callerOf({ head, request, key, claimed }: Progress, access: Pick<GatewayAccess, 'knowsBucket'>) {
+  const [user, name] = [key?.user.name ?? '', head?.bucket ?? '']
+  // Anyone can make up bucket names.
+  const bucket = (user === '' ? access.knowsBucket(name) : isBucketName(name)) ? name : ''
+  const id = claimed?.accessKeyId ?? ''
+  const shown = claimed === undefined || claimed.user !== undefined ? id : `${id.slice(0, unknownKeyChars)}...`
+  return { key: shown, user, bucket, from: head?.sourceIp ?? request.from, count: 1 }
+}
+
+/** Undefined unless the failure is a refusal, and the request has a key or names a bucket that exists. */
+export function refusalOf(
+  progress: Progress,
+  failure: S3Error,
+  access: Pick<GatewayAccess, 'knowsBucket'>,
+): RefusalGroup | undefined {
+  const { code, status } = failure
+  const isRefusal = refusingStatuses.has(status) || code === 'NoSuchBucket' || failure instanceof Throttled
+  // `corsRefusalOf` explains a preflight request.
+  if (!isRefusal || ofConnection.has(code) || progress.request.method === 'OPTIONS') return undefined
+  const caller = callerOf(progress, access)
+  if (caller.key === '' && caller.bucket === '') return undefined
+  return { ...caller, code, ...causeOf(failure, caller, progress) }
+}
+
+/** For a request with an `Origin` whose answer does not allow it. Undefined unless a browser blocks that answer. */
+export function corsRefusalOf(
+  progress: Progress,
+  access: Pick<GatewayAccess, 'knowsBucket'>,
+): RefusalGroup | undefined {
+  const { origin = '', 'sec-fetch-mode': mode, 'sec-fetch-site': site } = progress.head?.headers ?? {}
+  const isBlocked = progress.request.method === 'OPTIONS' || (mode === 'cors' && site !== 'same-origin')
+  const caller = callerOf(progress, access)
+  if (!isBlocked || !isOrigin(origin) || !access.knowsBucket(caller.bucket)) return undefined
+  const reason = `the bucket's CORS rules do not allow this request of a page at ${origin}`
+  const command = holdfast('bucket', 'cors', caller.bucket, '--allow', origin)
+  return { ...caller, code: 'Cors', subject: origin, reason, command }
+}

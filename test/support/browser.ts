@@ -79,11 +79,11 @@ export interface Opened {
 }
 
 /** Opens a browser with one empty, phone-sized page. */
-export async function openBrowser(): Promise<Opened> {
+export async function openBrowser(flags: readonly string[] = []): Promise<Opened> {
   if (executablePath === undefined) throw new Error('no browser is installed')
   const { chromium } = (await import(import.meta.resolve('playwright-core'))) as Playwright
   // Root has no sandbox; the only page that is opened is our own.
-  const browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] })
+  const browser = await chromium.launch({ executablePath, args: ['--no-sandbox', ...flags] })
   // The browser does not know a test's CA.
   const page = await browser.newPage({ viewport: phone, ignoreHTTPSErrors: true })
   page.setDefaultTimeout(120_000)

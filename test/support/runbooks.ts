@@ -62,6 +62,7 @@ export const runbooks: readonly Runbook[] = [
   ['bucket minio-compatible **', { by: 'test/long/migration/replace-minio.test.ts' }],
   ['defaults', { by: 'test/real/one-disk.test.ts' }],
   ['defaults set --replicas * --object-ownership *', { by: 'test/real/one-disk.test.ts' }],
+  ['defaults set --encryption * --minio-compatible *', { by: 'test/real/server-applications.test.ts' }],
   ['defaults set --lower-replicas', { by: 'test/real/one-disk.test.ts' }],
   ['gateway forget', { by: 'test/long/endpoint/gateway-status.test.ts' }],
   ['gateway forget *', { by: 'test/long/endpoint/gateway-status.test.ts' }],

@@ -78,8 +78,8 @@ for (const scheme of ['replicas', '4+2']) {
           await c.sleep(15_000)
           await c.put(`without-${id}`, 4)
           node.start()
-          await c.ready()
           await nodes.activate(id)
+          await c.until('it is back', () => c.leadership.topology.nodes.get(id)?.health === 'up')
           await healthy(c)
         }
       }),

@@ -54,7 +54,9 @@ export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: Met
       traces.within(clock, options, 'configure bucket', { bucket: name }, async (call) => {
         checkBucket(name)
         const json = await changeJson(meta, change, call)
-        return detailsOf(await newer.call('configureBucket', { name, change: json }, call))
+        return detailsOf(
+          await newer.call('configureBucket', { name, change: json, keepOrigins: options.keepOrigins === true }, call),
+        )
       }),
     check: (name, change, options = {}) =>
       within(clock, options, 'check the bucket settings', async (signal) => {

@@ -48,16 +48,21 @@ describe('real processes: applications on a default server', () => {
     expect((await send(`photos.${name}`, { path: '/a' })).text).to.equal('a')
     expect((await send(`typo.${name}`, { path: '/?list-type=2' })).code).to.equal('NoSuchBucket')
     expect((await send(`typo.${name}`, { method: 'PUT', path: '/key' })).code).to.equal('NoSuchBucket')
+    expect((await send(`typo.${name}`, { method: 'DELETE', path: '/photos/a' })).code).to.equal('NoSuchBucket')
+    expect((await send(`typo.${name}`, { path: '/' })).code).to.equal('NoSuchBucket')
     expect((await send(`new.${name}`, { method: 'PUT', path: '/' })).status).to.equal(200)
     expect((await send(name, { path: '/?list-type=2' })).text).to.include('address set --name')
   })
 
-  it('keeps path style and the health check under another name of the machine', async () => {
-    expect((await send(`node1.${name}`, { path: '/photos/a' })).text).to.equal('a')
-    expect((await send(`node1.${name}`, { path: '/' })).text).to.include('<Name>photos</Name>')
-    const { s3, security } = one.file
-    const probe = { path: '/readyz', headers: { host: `node1.${name}` } }
-    expect((await sendRaw(s3!.endpoint, probe, readFileSync(security!.ca, 'utf8'))).status).to.equal(200)
+  it('keeps path style under every name while that is off, as after an upgrade, and names the command', async () => {
+    await one.ok('defaults set --virtual-host off')
+    await until('it is off', async () => (await send(`photos.${name}`, { path: '/photos/a' })).text === 'a')
+    expect((await send(`photos.${name}`, { method: 'PUT', path: '/some/key' })).code).to.equal('NoSuchBucket')
+    const command = 'defaults set --virtual-host on'
+    await until('doctor names it', async () => (await one.ok('doctor')).includes(command))
+    expect((await one.cli(`address set --name ${name}`)).stderr).to.include(command)
+    await one.ok(command)
+    await until('it is on', async () => (await send(`photos.${name}`, { path: '/a' })).text === 'a')
   })
 
   it('answers plain HTTP on both ports', async () => {

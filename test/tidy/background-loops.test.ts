@@ -11,7 +11,7 @@ const exempt: Readonly<Record<string, string>> = {
     base/async/ drivers/system/clock.ts drivers/system/shared-timer.ts sdk/call/`,
   'It belongs to one call or connection, whose caller gets the error.': `
     console/sessions.ts console/watcher.ts drivers/front/ drivers/grpc/ drivers/http/ drivers/net/
-    gateway/grpc/call-stream.ts gateway/nbd/server.ts meta/access/guard.ts meta/control/erasure/surveys.ts
+    gateway/grpc/call-stream.ts gateway/nbd/server.ts meta/access/guard.ts
     meta/control/nodes/registrations.ts meta/raft/members.ts replication/admin/ sdk/admin/ sdk/body/ sdk/changes.ts
     sdk/machines/ sdk/master-key/ sdk/meta/session.ts sdk/read/chunk-read.ts sdk/volumes/attach.ts
     sdk/volumes/engine/shortage.ts sdk/volumes/engine/writes.ts sdk/volumes/open-volume.ts sdk/volumes/outages.ts

@@ -20,7 +20,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/main/launch/v8-flags.ts':
     '--allocation-site-pretenuring --no-allocation-site-pretenuring --invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer --no-parallel-scavenge',
   'docs/TESTING.md':
-    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small',
+    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small --stripes',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',
   'docs/operating/kubernetes.md': '--set --wait',
   'docs/operating/package.md': '--compression --maintainer',

@@ -85,7 +85,7 @@ export class BucketSource implements GetSource {
     await store.replica.unpair(job.name, { id: this.#id, signal })
     // These come last, because they would refuse or lock versions that are older than the settings.
     const late = JSON.parse(JSON.stringify({ objectLock, encryption, minioCompatible })) as BucketChange
-    await store.buckets.configure(job.name, { ...late, tags: null, feed: null }, { signal })
+    await store.buckets.configure(job.name, { ...late, tags: null, feed: null }, { signal, keepOrigins: true })
   }
 
   async *#versions(): Batches<Archived> {

@@ -12,7 +12,6 @@ import {
   formatPlace,
   secretLengthMin,
 } from '../../model/access/rules.ts'
-import { isDnsName, virtualHostAdvice } from '../../model/endpoint/names.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName, checkBucketOrVolumes, quote } from '../../model/names.ts'
 import type { AddedKey, CallerIdentity, KeyOptions, UserEntry } from '../../sdk/api/access-types.ts'
@@ -25,6 +24,7 @@ import {
   warn,
   withCommon,
 } from '../context.ts'
+import { adviseOnVirtualHost } from '../endpoint/virtual-host.ts'
 import { examples, showName, showTime, table } from '../format.ts'
 import { secretOfKey } from '../shell/profile-security.ts'
 import { type ClientFolder, createClientFolder } from './client-folder.ts'
@@ -192,8 +192,7 @@ async function addWithRights(
     const advice = 'run "holdfast address set --url URL" with the URL that they use, and put it into the file env'
     warn(run.surroundings, `only this machine reaches ${folder.endpoint}. For other clients, ${advice}`)
   }
-  const { hostname } = new URL(folder.endpoint)
-  if (isDnsName(hostname)) warn(run.surroundings, virtualHostAdvice(hostname))
+  await adviseOnVirtualHost(run, new URL(folder.endpoint).hostname)
   const { save: directory = '' } = flags
   const use = `Copy that directory to the client, and run there in bash or zsh:\n  . ${shellWord(`${basename(directory)}/env`)}`
   run.result(

@@ -248,7 +248,7 @@ function show({ verdict, scope, logs, impact, advice, notices, refusals, saving 
     )
   }
   lines.push('', '3. Impact: what clients notice', ...impact.map((line) => `   ${line}`), '', '4. Advice')
-  if (advice.length === 0 && refusals === undefined) lines.push('   nothing to do')
+  if (advice.length === 0 && !refusals?.some(({ user }) => user !== '')) lines.push('   nothing to do')
   for (const [at, { code, summary, advice: known }] of advice
     .filter(({ coveredBy }) => coveredBy === undefined)
     .entries()) {

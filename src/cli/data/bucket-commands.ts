@@ -60,6 +60,7 @@ function configure(surroundings: Surroundings, flags: CommonOptions, bucket: str
   return runWithStore(surroundings, flags, async (run) => {
     const changing = suggestBucket(run, bucket, () => run.store.buckets.configure(bucket, change, run.limits))
     show(run, await orApplied(run, changing, { name: bucket }, `changed bucket ${bucket}`))
+    if (change.minioCompatible) warn(surroundings, `in ${bucket}, ${minioCompatibleEffects}`)
     if (typeof change.policy !== 'string') return
     // The policy is stored, even if only a newer cluster than this client can parse it.
     const warnings = await run.store.access.policies.validate(change.policy, { bucket }).catch(() => [])

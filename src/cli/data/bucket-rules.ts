@@ -21,11 +21,16 @@ export function parseOrigin(text: string): string {
   )
 }
 
-/** The rule comes first, because the first rule that matches decides. */
+/** The first rule that matches decides, so the others keep their answers. Those that name an origin get its ETag. */
 export function withOrigins({ cors = [] }: BucketConfig, origins: readonly string[]): CorsRule[] {
   const earlier = cors.find(({ id }) => id === originsId)?.origins ?? []
   const rule = { id: originsId, ...ruleAllowing([...new Set([...earlier, ...origins])]) }
-  return [rule, ...cors.filter(({ id }) => id !== originsId)]
+  const withEtag = (one: CorsRule): CorsRule =>
+    one.origins.some((origin) => origin === '*' || origins.includes(origin)) &&
+    !one.exposeHeaders.some((name) => /^etag$/i.test(name))
+      ? { ...one, exposeHeaders: [...one.exposeHeaders, 'ETag'] }
+      : one
+  return [...cors.filter(({ id }) => id !== originsId).map(withEtag), rule]
 }
 
 /** Throws USAGE. */

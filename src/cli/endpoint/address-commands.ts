@@ -1,14 +1,14 @@
 /** `address`: where clients reach the cluster. */
 
 import type { Command } from 'commander'
-import { isDnsName, virtualHostAdvice } from '../../model/endpoint/names.ts'
 import { hostOfUrl, isSameSetting, noEndpoint, setCommand } from '../../model/endpoint/setting.ts'
 import { errorTable, StoreError } from '../../model/errors.ts'
 import type { EndpointStatus } from '../../sdk/endpoint/types.ts'
 import { collect } from '../access/users.ts'
-import { type CommonOptions, ExitWith, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
+import { type CommonOptions, ExitWith, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, table } from '../format.ts'
 import { endpointRows } from './rows.ts'
+import { adviseOnVirtualHost } from './virtual-host.ts'
 
 interface SetFlags extends CommonOptions {
   readonly name?: string
@@ -63,8 +63,7 @@ function addSetCommand(parent: Command, surroundings: Surroundings): void {
         const { address, name } = status.setting
         const dns = address && name && `\nClients need a DNS record that points ${name} at ${address}.`
         run.result(status, showEndpoint(status) + dns)
-        const host = (change.name || change.url) && hostOfUrl(status.url)
-        if (host && isDnsName(host)) warn(surroundings, virtualHostAdvice(host))
+        if (change.name || change.url) await adviseOnVirtualHost(run, hostOfUrl(status.url))
         if (change.address && status.holders.length !== 1) throw new ExitWith(errorTable.CONDITION_FAILED.exit)
       })
     })

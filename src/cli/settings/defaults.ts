@@ -13,6 +13,7 @@ interface SetFlags extends CommonOptions {
   readonly objectOwnership?: ObjectOwnership | 'none'
   readonly encryption?: 'on' | 'off'
   readonly minioCompatible?: 'on' | 'off'
+  readonly virtualHost?: 'on' | 'off'
   readonly lowerReplicas?: boolean
 }
 
@@ -24,6 +25,7 @@ function showDefaults(defaults: ClusterDefaults): string {
       ['object ownership', defaults.objectOwnership ?? 'none'],
       ['encryption', defaults.encryption ? 'on' : 'off'],
       ['MinIO compatible', defaults.minioCompatible ? 'on' : 'off'],
+      ['virtual host', defaults.virtualHost ? 'on' : 'off'],
     ],
   )
 }
@@ -51,24 +53,24 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
     )
     .addOption(new Option('--encryption <state>', 'new buckets encrypt their objects').choices(['on', 'off']))
     .addOption(new Option('--minio-compatible <state>', 'new buckets answer as MinIO does').choices(['on', 'off']))
+    .addOption(
+      new Option('--virtual-host <state>', 'servers take BUCKET.NAME under their names').choices(['on', 'off']),
+    )
     .option('--lower-replicas', 'after disks were removed: give new data only as many replicas as disks are left')
     .addHelpText('after', examples('holdfast defaults set --replicas grow --object-ownership BucketOwnerEnforced'))
     .action((flags: SetFlags) =>
       runWithStore(surroundings, flags, async (run) => {
         const { replicas, objectOwnership, lowerReplicas } = flags
-        if ((replicas ?? objectOwnership ?? flags.encryption ?? flags.minioCompatible ?? lowerReplicas) === undefined) {
-          throw new StoreError(
-            'USAGE',
-            'nothing to set: give --replicas, --object-ownership, --encryption, --minio-compatible or --lower-replicas',
-          )
-        }
         const change = {
           replicas,
           objectOwnership: objectOwnership === 'none' ? null : objectOwnership,
           encryption: flags.encryption && flags.encryption === 'on',
           minioCompatible: flags.minioCompatible && flags.minioCompatible === 'on',
+          virtualHost: flags.virtualHost && flags.virtualHost === 'on',
           lowerReplicas,
         }
+        if (Object.values(change).every((value) => value === undefined))
+          throw new StoreError('USAGE', 'nothing to set: "holdfast defaults set --help" lists the options')
         const found = await run.store.admin.defaults.set(change, run.limits)
         run.result(found, showDefaults(found))
       }),

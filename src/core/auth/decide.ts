@@ -134,16 +134,27 @@ export function seesBucket(subject: Subject, name: string, bucket: BucketRules, 
   return user !== undefined && isNamedIn(bucket, user)
 }
 
+function reachesObjects(policies: readonly Policy[], name: string, context: Context): boolean {
+  const objects = `${bucketResource(name)}/`
+  return ['s3:GetObject', 's3:PutObject'].some((action) => mayReachUnder(policies, action, objects, context))
+}
+
+/** True if the policies reach some objects of the bucket, but not one with a name that no prefix has. */
+export function reachesPartOf(policies: readonly Policy[], name: string, context: Context): boolean {
+  const resource = `${bucketResource(name)}/\x01`
+  const reachesAny = ['s3:GetObject', 's3:PutObject'].some((action) =>
+    isAllowed(policies, { action, resource, context }),
+  )
+  return !reachesAny && reachesObjects(policies, name, context)
+}
+
 /** True if the bucket is the caller's, or the caller has a right to its objects that is not everyone's. */
 export function usesBucket(subject: Subject, name: string, bucket: BucketRules, context: Context): boolean {
-  const { user, policies } = subject
-  if (user === undefined) return false
+  const { user, policies, scope } = subject
+  if (user === undefined || (scope !== undefined && !reachesObjects([scope], name, context))) return false
   if (isSameUser(user, bucket.owner) || isNamedIn(bucket, user)) return true
   if (hasMinio(policies) && isListedByMinio(subject, name, context)) return true
-  const objects = `${bucketResource(name)}/`
-  return ['s3:GetObject', 's3:PutObject'].some((action) =>
-    mayReachUnder(withoutMinio(policies), action, objects, context),
-  )
+  return reachesObjects(withoutMinio(policies), name, context)
 }
 
 function isNamedIn(bucket: BucketRules, user: Owner): boolean {

@@ -6,7 +6,7 @@
 import { merged } from '../../base/merged.ts'
 import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
 import { grantPolicy } from '../../core/auth/built-in.ts'
-import { decide, isFromMinio, ownerOfNewBucket, usesBucket } from '../../core/auth/decide.ts'
+import { decide, isFromMinio, ownerOfNewBucket, reachesPartOf, usesBucket } from '../../core/auth/decide.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
 import {
   type AccessRequest,
@@ -50,16 +50,17 @@ interface Question {
   /** Of the bucket. */
   readonly name: string
   readonly needsBucket: boolean
+  readonly context: Context
   readonly decideBy: (signer: Signer | undefined, bucket: KnownBucket | undefined) => boolean
 }
 
 /** The caller lacks a right. */
 export class Denied extends S3Error {
   readonly action: string
-  /** Undefined if no grant would help. */
-  readonly missing: Grant | undefined
+  /** Undefined if no grant would help. `isConfined`: the user has rights on a part of the bucket, as it is meant to. */
+  readonly missing: (Grant & { readonly isConfined: boolean }) | undefined
 
-  constructor(signer: Signer | undefined, action: string, missing?: Grant) {
+  constructor(signer: Signer | undefined, action: string, missing?: Denied['missing']) {
     const who = signer === undefined ? 'An anonymous caller' : `User ${signer.user.name}`
     super(
       'AccessDenied',
@@ -90,10 +91,6 @@ export class GatewayAccess {
   /** True if the bucket existed at its last lookup. */
   knowsBucket(name: string): boolean {
     return this.#buckets.has(name)
-  }
-
-  async hasBucket(name: string): Promise<boolean> {
-    return isBucketName(name) && (await this.#buckets.get(name)).value !== undefined
   }
 
   authorizer(request: AuthorizerRequest): RequestAuthorizer {
@@ -142,10 +139,16 @@ export class GatewayAccess {
   }
 
   /** The lowest grant on the bucket with which the denied request would be allowed. */
-  #missingGrant(signer: Signer | undefined, { name, needsBucket, decideBy }: Question): Denied['missing'] {
+  #missingGrant(signer: Signer | undefined, { name, needsBucket, context, decideBy }: Question): Denied['missing'] {
     if (signer === undefined || !isBucketName(name)) return undefined
     const known = needsBucket ? this.#buckets.cached(name)?.value : undefined
-    const grants = (['read', 'write', 'full'] as const).map((level) => ({ level, bucket: name, prefix: '' }))
+    const isConfined = reachesPartOf(signer.policies, name, context)
+    const grants = (['read', 'write', 'full'] as const).map((level) => ({
+      level,
+      bucket: name,
+      prefix: '',
+      isConfined,
+    }))
     return grants.find((grant) => decideBy({ ...signer, policies: [...signer.policies, grantPolicy(grant)] }, known))
   }
 
@@ -187,7 +190,7 @@ function question(request: AuthorizerRequest, shared: Context, intent: Intent): 
         intent.isNewBucket === true ? { owner: signer && ownerOfNewBucket(signer, name, context) } : bucket?.rules,
       object: () => intent.object,
     })
-  return { name, needsBucket, decideBy }
+  return { name, needsBucket, context, decideBy }
 }
 
 const nobody = { user: undefined, policies: [] }

@@ -24,7 +24,6 @@ import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
 import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
 import { type CallParts, Calls, type Progress } from './calls.ts'
 import { ErrorShare } from './error-share.ts'
-import { withoutMissingHost } from './own-names.ts'
 import { corsRefusalOf, refusalOf } from './refusals.ts'
 import { type Outcome, RequestRecords } from './request-records.ts'
 import { Router } from './router.ts'
@@ -79,10 +78,7 @@ export class S3Server {
     const served = this.#begin(request)
     let answer: Answer
     try {
-      const { site, access } = this.#parts
-      let head = readHead(request, site)
-      if (head.isVirtualHost && !access.knowsBucket(head.bucket))
-        head = await withoutMissingHost(head, request, site, access)
+      const head = readHead(request, this.#parts.site)
       served.head = head
       if (isStsRequest(head)) return await this.#answerSts(served, head)
       const caller = await this.#calls.authenticate(served, head)

@@ -5,6 +5,7 @@ import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
 import { examples } from '../../cli/format.ts'
 import { quoted } from '../../drills/schedule.ts'
+import { isDnsName } from '../../model/endpoint/names.ts'
 import { StoreError } from '../../model/errors.ts'
 import { remoteEndpoint } from '../../server/endpoint/remote.ts'
 import { clusterDirDefault, clusterFilePath, readClusterFile } from '../local/cluster-file.ts'
@@ -37,7 +38,11 @@ async function clientVariables(dir: string, isLocal = false, isRemote = false): 
   const isInContainer = containerMarks.some((path) => existsSync(path))
   const endpoint = isRemote && !published?.url ? remoteEndpoint(recorded, state, isInContainer) : recorded
   // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
-  const hasOwnCertificate = state.options['tls-cert'] !== undefined || (await servesInstalled(dir, endpoint))
+  // The directory of --save keeps them, and an SDK calls BUCKET.NAME, which an installed certificate may not cover.
+  const called = isRemote && isDnsName(new URL(endpoint).hostname) ? endpoint.replace('://', '://bucket.') : endpoint
+  const hasOwnCertificate =
+    state.options['tls-cert'] !== undefined ||
+    ((await servesInstalled(dir, endpoint)) && (await servesInstalled(dir, called)))
   const needsCa = [endpoint, s3.endpoint].every((url) => url.startsWith('https:')) && !hasOwnCertificate
   const ca = needsCa && security !== undefined ? directorySecurity(dir, security).ca : undefined
   const isBundled = ca !== undefined && !isLocal && published?.mayBeProxy === true

@@ -7,7 +7,7 @@ import type { UsageMeter } from '../../telemetry/usage-meter.ts'
 
 const needsHttps = new S3Error('InvalidRequest', 'This port takes only HTTPS. Start the endpoint with https://.')
 const reason =
-  'a client sends plain HTTP to the HTTPS port: start its endpoint with https://, or run the server with --s3-tls off'
+  'a client sends plain HTTP to the HTTPS port: start its endpoint with https://, or run "holdfast server --s3-tls off"'
 
 export function refusePlainHttp(meter: Pick<UsageMeter, 'refused'>): PlainAnswer {
   const body = xmlDeclaration + errorXml(needsHttps, { id: '' }).markup

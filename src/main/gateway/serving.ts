@@ -138,9 +138,8 @@ async function listen(
   const metrics = (): string => env.metrics.render()
   const ready = (): boolean => check() === undefined
   const answer = withoutMinioAdmin((request) => s3.answer(request), parts)
-  // A load balancer may check a machine under a name such as `node1.NAME`.
-  const handler = withProbes(withMinioHealth(answer, { ...parts, site: given, clock: env.clock, isReady: ready }), {
-    site: given,
+  const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
+    site,
     notReady: check,
     metrics: settings.showsMetrics ? (overrides.allMetrics ?? metrics) : undefined,
     hasBucket: async (name) =>

@@ -61,7 +61,7 @@ export interface ClusterPublic extends PublicUrls {
   /** `url` was given whole, so a proxy with another certificate may answer there. */
   readonly mayBeProxy: boolean
   readonly trustedProxies: readonly string[]
-  /** The server's DNS names. Absent in the file of release 0.5.0. */
+  /** The DNS names under which the server takes BUCKET.NAME. Absent in the file of release 0.5.0. */
   readonly domains?: readonly string[]
 }
 

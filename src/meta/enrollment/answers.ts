@@ -86,6 +86,7 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
     members: membersOf(deps),
     clusterIncarnation: deps.replicator.clusterIncarnation(),
     ...assignedEndpoint(deps, machine),
+    ...(deps.machine.points.defaults().virtualHost && { virtualHost: true }),
   }
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
   const alerts = role === 'server' ? assignedAlerts(deps) : ''

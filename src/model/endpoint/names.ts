@@ -16,8 +16,4 @@ export function withWildcards(hosts: readonly string[]): string[] {
   return [...new Set([...hosts, ...wildcards])]
 }
 
-export function virtualHostAdvice(name: string): string {
-  if (name.includes('.'))
-    return `most SDKs call BUCKET.${name}: add a DNS record for *.${name}, or set them to path style`
-  return `most SDKs call BUCKET.${name}, which no certificate can name: set them to path style`
-}
+export const virtualHostCommand = 'holdfast defaults set --virtual-host on'

@@ -69,6 +69,8 @@ export interface Assignment {
   readonly members: readonly { readonly id: NodeId; readonly address: string }[]
   /** Absent on a storage machine, without a setting, and while the setting is suspended. */
   readonly endpoint?: EndpointSetting
+  /** The server takes BUCKET.NAME under its names. */
+  readonly virtualHost?: true
 }
 
 /** The member list can lag behind a move of this machine's own member. */

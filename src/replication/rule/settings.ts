@@ -21,7 +21,7 @@ export async function alignSettings(
     store: { buckets },
     bucket,
   } = destination
-  const [{ config: wanted }, { config: present }] = await Promise.all([
+  const [{ config: wanted, allowsAllOrigins }, { config: present }] = await Promise.all([
     source.store.buckets.get(source.bucket, { signal }),
     buckets.get(bucket, { signal }),
   ])
@@ -33,7 +33,8 @@ export async function alignSettings(
   if (!follows || minioCompatible === present.minioCompatible) return
   // After a failover, the source may lack the setting only because it had refused it.
   if (rule !== 'new' && rule.direction === 'in' && !minioCompatible) return
-  await buckets.configure(bucket, { minioCompatible: minioCompatible ?? null }, { signal }).catch((error: unknown) => {
+  const options = { signal, keepOrigins: !allowsAllOrigins || wanted.cors !== undefined }
+  await buckets.configure(bucket, { minioCompatible: minioCompatible ?? null }, options).catch((error: unknown) => {
     // The destination may run an older release. Copies do not depend on the setting, so they must go on.
     if (!isStoreError(error) || error.retryable || signal.aborted) throw error
   })

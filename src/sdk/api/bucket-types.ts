@@ -30,6 +30,11 @@ export interface CreateBucketOptions extends CallLimits {
   readonly config?: BucketChange | undefined
 }
 
+export interface ConfigureBucketOptions extends CallLimits {
+  /** Turning on `minioCompatible` allows no further origin. */
+  readonly keepOrigins?: boolean | undefined
+}
+
 export interface ExpiryGroup {
   /** In a bucket with versioning, a `current` version gets a delete marker. The others are removed permanently. */
   readonly kind: 'current' | 'noncurrent' | 'marker' | 'upload'

@@ -12,7 +12,14 @@ import type { ImportUsersOptions, ImportUsersResult, MinioArchive } from '../imp
 import type { Rewind } from '../rewind/types.ts'
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
-import type { BucketChange, BucketDetails, CreateBucketOptions, ExpiryPreview, LifecycleRule } from './bucket-types.ts'
+import type {
+  BucketChange,
+  BucketDetails,
+  ConfigureBucketOptions,
+  CreateBucketOptions,
+  ExpiryPreview,
+  LifecycleRule,
+} from './bucket-types.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { ChangeFeed } from './replication/change-types.ts'
 import type {
@@ -223,7 +230,7 @@ export interface Buckets {
   /** The bucket's owner and settings. */
   get(name: string, options?: CallLimits): Promise<BucketDetails>
   /** Replaces the given settings and keeps the others. */
-  configure(name: string, change: BucketChange, options?: CallLimits): Promise<BucketDetails>
+  configure(name: string, change: BucketChange, options?: ConfigureBucketOptions): Promise<BucketDetails>
   /** Makes every check of `configure`, and changes nothing. Needs cluster version 4. */
   check(name: string, change: BucketChange, options?: CallLimits): Promise<void>
   /**

@@ -15,6 +15,7 @@ const choices: Readonly<Record<keyof DefaultsChange, readonly unknown[]>> = {
   objectOwnership: [...objectOwnerships, null],
   encryption: [true, false],
   minioCompatible: [true, false],
+  virtualHost: [true, false],
   lowerReplicas: [true, false],
 }
 
@@ -37,6 +38,7 @@ function defaultsOf({
   objectOwnership,
   encryption,
   minioCompatible,
+  virtualHost,
 }: holdfast.v1.DefaultsReply): ClusterDefaults {
   return {
     replicas: replicaLimit === noReplicaLimit ? 'fixed' : 'grow',
@@ -44,8 +46,11 @@ function defaultsOf({
     objectOwnership: objectOwnerships.find((name) => name === objectOwnership) ?? null,
     encryption,
     minioCompatible,
+    virtualHost,
   }
 }
+
+const switchNames = ['encryption', 'minioCompatible', 'virtualHost'] as const
 
 function switchOf(value: boolean | undefined): string {
   return value === undefined ? '' : value ? 'on' : 'off'
@@ -62,10 +67,10 @@ export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsA
         checkChange(change)
         const { replicas = '', objectOwnership = '', lowerReplicas = false } = change
         const request = { replicas, objectOwnership: objectOwnership ?? 'none', lowerReplicas }
-        const switches = { encryption: switchOf(change.encryption), minioCompatible: switchOf(change.minioCompatible) }
+        const switches = Object.fromEntries(switchNames.map((name) => [name, switchOf(change[name])]))
         const defaults = defaultsOf(await meta.call('setDefaults', { ...request, ...switches }, { signal }))
         // An older leader ignores these fields.
-        if ((change.encryption && !defaults.encryption) || (change.minioCompatible && !defaults.minioCompatible)) {
+        if (switchNames.some((name) => change[name] && !defaults[name])) {
           const advice = 'upgrade all nodes, then run "holdfast upgrade"'
           throw new StoreError(
             'INCOMPATIBLE_VERSION',

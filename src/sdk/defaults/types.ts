@@ -14,6 +14,8 @@ export interface ClusterDefaults {
   readonly encryption: boolean
   /** New buckets get the setting `minioCompatible`. */
   readonly minioCompatible: boolean
+  /** Servers take BUCKET.NAME under their names. */
+  readonly virtualHost: boolean
 }
 
 /** A default that is left out stays as it is. */
@@ -22,9 +24,10 @@ export interface DefaultsChange {
   readonly replicas?: ReplicaMode | undefined
   /** Null: new buckets get no ownership control. Existing buckets never change. */
   readonly objectOwnership?: ObjectOwnership | null | undefined
-  /** These two need cluster version 6. */
+  /** These three need cluster version 6. */
   readonly encryption?: boolean | undefined
   readonly minioCompatible?: boolean | undefined
+  readonly virtualHost?: boolean | undefined
   /** Lowers the replicas of new data to the number of disks that were not removed. Stored data keeps its target. */
   readonly lowerReplicas?: boolean | undefined
 }

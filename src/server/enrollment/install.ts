@@ -27,6 +27,7 @@ export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
     ...(id !== '' && { member: { id, state: nameOf(sent.memberState, memberStates, 'member_state') } }),
     members: sent.members.map((one) => ({ id: one.id, address: one.address })),
     ...(sent.endpoint && { endpoint: settingOf(sent.endpoint) }),
+    ...(sent.virtualHost && { virtualHost: true }),
   }
 }
 

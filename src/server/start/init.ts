@@ -83,7 +83,10 @@ export async function prepareCluster(
   const { admin } = store
   const [keyIds] = await Promise.all([
     addUsers(store, rootKey, signal),
-    admin.defaults.set({ replicas: 'grow', objectOwnership: 'BucketOwnerEnforced', minioCompatible }, { signal }),
+    admin.defaults.set(
+      { replicas: 'grow', objectOwnership: 'BucketOwnerEnforced', minioCompatible, virtualHost: true },
+      { signal },
+    ),
   ])
   await admin.authority.import({ ca: authority.cert, caKey: authority.key, ...keyIds, certificateMs, signal })
 }

@@ -84,8 +84,10 @@ function mentionsInMessage(text: string, isCommand: IsCommand): Found[] {
 
 function mentionsInSource(source: string, isCommand: IsCommand): Found[] {
   const fill = (code: string): string => (/^(holdfast|typedCommand\(\))$/.test(code) ? 'holdfast' : hole)
+  const arrays = [...source.matchAll(/\[\s*'holdfast',((?:[^[\]]|\[\w*\])*)\]/g)]
   const literals: { at: number; end: number; text: string }[] = []
   for (const literal of literalsOf(source, fill)) {
+    if (arrays.some(({ 0: array, index }) => literal.at > index && literal.at < index + array.length)) continue
     const text = literal.text.replace(/\\([^])/g, (_, char: string) => (char === 'n' ? '\n' : char))
     const left = literals.findLast(({ end }) => end <= literal.at)
     const isJoined = left !== undefined && /^\s*\+\s*$/.test(source.slice(left.end, literal.at))
@@ -97,12 +99,10 @@ function mentionsInSource(source: string, isCommand: IsCommand): Found[] {
     const isExample = examples.some(({ 0: call, index }) => at > index && at < index + call.length)
     return (isExample ? commandsInScript(text, 0) : mentionsInMessage(text, isCommand)).map((one) => ({ ...one, at }))
   })
-  const inArrays = [...source.matchAll(/\[\s*'holdfast',((?:[^[\]]|\[\w*\])*)\]/g)].map(
-    ({ 1: list = '', index: at }): Found => {
-      const items = list.split(',').filter((item) => item.trim() !== '')
-      return { at, words: items.map((item) => /^\s*'(.*)'\s*$/.exec(item)?.[1] ?? hole), kind: 'line' }
-    },
-  )
+  const inArrays = arrays.map(({ 1: list = '', index: at }): Found => {
+    const items = list.split(',').filter((item) => item.trim() !== '')
+    return { at, words: items.map((item) => /^\s*'(.*)'\s*$/.exec(item)?.[1] ?? hole), kind: 'line' }
+  })
   const inElements = [...source.matchAll(/<code>([^<]*)<\/code>|“(.*?)”/g)].flatMap(({ 1: code, 2: quoted, index }) =>
     mentionsInProse(`\`${(code ?? quoted ?? '').replace(/\{[^{}]*\}/g, hole)}\``, index, isCommand),
   )

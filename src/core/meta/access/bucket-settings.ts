@@ -51,9 +51,7 @@ export function initSettings(
   if (change === undefined && ownership === undefined && abortsIdleUploads === undefined) return
   const { set, minioCompatible = defaults.minioCompatible, ...rest } = change ?? noChange
   const encryption = set.encryption ?? (defaults.encrypts ? 'cluster' : undefined)
-  // MinIO ignores the ACL of a new bucket.
-  const ignoresAcl = defaults.minioCompatible && !rest.removed.includes('minioCompatible')
-  const withDefaults = { ...set, ownership, encryption, acl: ignoresAcl ? undefined : set.acl }
+  const withDefaults = { ...set, ownership, encryption }
   storeChange(tx, bucket, { ...noSettings, owner, abortsIdleUploads }, { ...rest, minioCompatible, set: withDefaults })
 }
 
@@ -83,9 +81,8 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
     removed.includes(name) ? undefined : (set[name] ?? (before as typeof set)[name])
   const feed = removed.includes('feed') ? undefined : (change.feed ?? before.feed)
   const minioCompatible = !removed.includes('minioCompatible') && (change.minioCompatible ?? before.minioCompatible)
-  const allowsAllOrigins =
-    minioCompatible &&
-    (before.minioCompatible ? before.allowsAllOrigins : tx.cluster().version >= bucketDefaultsVersion)
+  const opens = tx.cluster().version >= bucketDefaultsVersion && change.keepsOrigins !== true
+  const allowsAllOrigins = minioCompatible && (before.minioCompatible ? before.allowsAllOrigins : opens)
   const after: BucketSettings = {
     owner: before.owner,
     versioning: next('versioning'),

@@ -33,9 +33,11 @@ export function executeDefaultsCommand(tx: Transaction, command: DefaultsCommand
     case 'setBucketDefaults': {
       if (command.encrypts === true) requireMasterKey(tx)
       const encrypts = (command.encrypts ?? before.encrypts) || undefined
+      if (command.virtualHost !== undefined) tx.effect({ kind: 'machines' })
       return putDefaults(tx, {
         ...before,
         encrypts,
+        virtualHost: (command.virtualHost ?? before.virtualHost) || undefined,
         minioCompatible: (command.minioCompatible ?? before.minioCompatible) || undefined,
       })
     }

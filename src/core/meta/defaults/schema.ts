@@ -17,8 +17,8 @@ const defaultsFields = struct({
   /** For new buckets that name none. */
   objectOwnership: ownership,
 })
-/** Since cluster version 6: new buckets get default encryption, and `minioCompatible`. */
-export const defaultsRecord = trailing(defaultsFields, { encrypts: bool, minioCompatible: bool })
+/** Since cluster version 6: new buckets get default encryption and `minioCompatible`, and servers take BUCKET.NAME. */
+export const defaultsRecord = trailing(defaultsFields, { encrypts: bool, minioCompatible: bool, virtualHost: bool })
 export type DefaultsRecord = TypeOf<typeof defaultsRecord>
 
 export const noDefaults: DefaultsRecord = { replicaLimit: noReplicaLimit, objectOwnership: undefined }
@@ -52,7 +52,12 @@ export const defaultsCommands = {
   /** An absent field stays as it is. */
   setBucketDefaults: {
     tag: 1000,
-    body: struct({ nowMs: uint, encrypts: optional(bool), minioCompatible: optional(bool) }),
+    body: struct({
+      nowMs: uint,
+      encrypts: optional(bool),
+      minioCompatible: optional(bool),
+      virtualHost: optional(bool),
+    }),
   },
   /** Ignored in mode `fixed`, and if the limit is as high already. */
   raiseReplicaLimit: { tag: 351, body: struct({ nowMs: uint, limit: uint }) },

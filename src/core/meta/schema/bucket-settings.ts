@@ -113,7 +113,8 @@ const settingsChange = trailing(
     documents: list(struct({ name: oneOf(documentNames), json: text })),
     removed: list(oneOf(settingNames)),
   }),
-  laterFields,
+  // Since cluster version 6: turning on `minioCompatible` allows no further origin.
+  { ...laterFields, keepsOrigins: bool },
 )
 export type SettingsChange = TypeOf<typeof settingsChange>
 

@@ -25,8 +25,6 @@ export interface RawHead {
 export interface Site {
   /** In lower case. `BUCKET.DOMAIN` names a bucket. */
   readonly domains: readonly string[]
-  /** Those of --domain, if `domains` also has the server's own names. */
-  readonly givenDomains?: readonly string[] | undefined
   readonly isTrustedProxy: (address: string) => boolean
 }
 

@@ -6,7 +6,7 @@ import { checkNewBucketName, settingsOfDocument, settingsOfHeaders } from '../..
 import { S3Error } from '../../../core/s3/errors.ts'
 import { grantsOfHeaders, privateAcl } from '../../../core/s3/objects/acl.ts'
 import { parseXml } from '../../../core/s3/request/xml-reader.ts'
-import { grantsOthers } from '../../../model/access/acl.ts'
+import { grantsOthers, isSameUser } from '../../../model/access/acl.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { settingNames } from '../../../model/objects/bucket-config.ts'
 import type { BucketConfig } from '../../../sdk/api/bucket-types.ts'
@@ -75,7 +75,8 @@ async function create(call: S3Call, config: BucketConfig): Promise<void> {
     if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
     call.bucketChanged()
     const { owner } = await call.bucket()
-    if (!(await call.usesBucket()) && (owner !== undefined || !(await call.allows({ action: 's3:ListBucket' })))) {
+    const isOwn = owner === undefined ? await call.allows({ action: 's3:ListBucket' }) : isSameUser(owner, call.user)
+    if (!isOwn && !(await call.usesBucket())) {
       const fields = { BucketName: call.bucketName }
       throw new S3Error('BucketAlreadyExists', 'The requested bucket name is not available.', { fields })
     }
@@ -90,11 +91,10 @@ export async function createBucket(call: S3Call): Promise<S3Response> {
   // A policy can restrict the location, so this small body is read before the request is authorized.
   const body = await call.payload.bytes(documentBytesMax)
   const described = body.length === 0 ? {} : settingsOfDocument(parseXml(body, 'CreateBucketConfiguration'))
-  const mayCreate = await call.allows({
-    action: 's3:CreateBucket',
-    context: { 's3:LocationConstraint': described.region },
-  })
-  if (!mayCreate && (await call.usesBucket())) await confirmExisting(call, described)
+  const creation = { action: 's3:CreateBucket', context: { 's3:LocationConstraint': described.region } }
+  const lacksAllow =
+    !(await call.allows(creation)) && (await call.allows({ ...creation, effect: { needsNoAllow: true } }))
+  if (lacksAllow && (await call.usesBucket())) await confirmExisting(call, described)
   else await create(call, await authorizedSettings(call, described))
   return { headers: { location: `/${call.bucketName}` } }
 }

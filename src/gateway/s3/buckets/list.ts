@@ -8,7 +8,7 @@ import { isoDate } from '../objects/shared/response-headers.ts'
 
 const pageMax = 10_000
 const unknownHost =
-  'The request lists objects, but this server finds no bucket in its host name. Use path style, or run "holdfast address set --name NAME" for BUCKET.NAME.'
+  'The request lists objects, but this server finds no bucket in its host name. Use path style. For BUCKET.NAME, run "holdfast address set --name NAME" and "holdfast defaults set --virtual-host on".'
 
 function limitOf(text = String(pageMax)): number {
   if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= pageMax) return Number(text)

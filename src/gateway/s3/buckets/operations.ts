@@ -10,9 +10,9 @@ import { unsupportedOperations } from './unsupported.ts'
 
 async function headBucket(call: S3Call): Promise<S3Response> {
   // A user with a grant on a prefix may not list the bucket, but its client checks the bucket first.
-  const listing = { action: 's3:ListBucket' }
-  if (!(await call.allows(listing)) && !(await call.allows({ action: 's3:GetBucketLocation' })))
-    await call.authorize(listing)
+  const action = 's3:ListBucket'
+  if (!(await call.allows({ action })))
+    await call.authorize({ action, effect: { needsNoAllow: await call.allows({ action: 's3:GetBucketLocation' }) } })
   const { config } = await currentBucket(call)
   return { headers: { 'x-amz-bucket-region': config.region ?? call.region } }
 }

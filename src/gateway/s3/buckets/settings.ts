@@ -73,10 +73,11 @@ function isPublic({ name, config: { policy, acl, publicAccessBlock } }: BucketDe
 }
 
 async function putAcl(call: S3Call): Promise<BucketChange> {
-  const { owner, config } = await currentBucket(call)
+  const bucket = await currentBucket(call)
+  const { owner } = bucket
   const acl = await aclOfRequest(call, owner)
   await call.authorize({ action: 's3:PutBucketAcl', effect: { aliases: aclAliases(acl, [owner]) } })
-  checkAclChange(config, call.headers, acl, [owner])
+  checkAclChange(bucket, call.headers, acl, [owner])
   return { acl }
 }
 

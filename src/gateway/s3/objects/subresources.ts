@@ -102,7 +102,7 @@ export function putObjectAcl(call: S3Call): Promise<S3Response> {
     const acl = await aclOfRequest(call, head.owner ?? bucket.owner, bucket.owner, readDocument)
     const effect = { aliases: aclAliases(acl, [head.owner, bucket.owner]) }
     await call.authorize(intentOf({ ...versionNameOf(call), action: 's3:PutObjectAcl', effect }, head))
-    checkAclChange(bucket.config, call.headers, acl, [head.owner, bucket.owner])
+    checkAclChange(bucket, call.headers, acl, [head.owner, bucket.owner])
     return { acl }
   })
 }

@@ -28,7 +28,6 @@ export function followNames(published: () => Pick<ClusterPublic, 'domains'> | un
   let all = given.domains
   return {
     isTrustedProxy: given.isTrustedProxy,
-    givenDomains: given.domains,
     get domains() {
       const names = published()?.domains
       // A name under a given domain is a bucket.

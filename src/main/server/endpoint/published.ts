@@ -20,7 +20,10 @@ function linkHost({ settings, addresses: { webHost, webListen } }: Layout): stri
   return (isUseless && settings.s3Names.find((name) => !name.includes('*'))) || webHost
 }
 
-export function publicEntry(layout: Layout, { endpoint, name }: Pick<Assignment, 'endpoint' | 'name'>): ClusterPublic {
+export function publicEntry(
+  layout: Layout,
+  { endpoint, name, virtualHost }: Pick<Assignment, 'endpoint' | 'name' | 'virtualHost'>,
+): ClusterPublic {
   const setting = endpoint ?? noEndpoint
   const urls = publicUrls(setting, layout.settings.urls, webPortsOf(layout))
   const { host, webNames } = layout.addresses
@@ -29,6 +32,6 @@ export function publicEntry(layout: Layout, { endpoint, name }: Pick<Assignment,
     linkUrl: urls.url || s3Endpoint(layout, linkHost(layout)),
     mayBeProxy: (setting.url || layout.settings.urls.url) !== '',
     trustedProxies: setting.trustedProxies,
-    domains: domainsOf([...endpointHosts(setting), ...webNames, host, name, 'localhost']),
+    domains: virtualHost ? domainsOf([...endpointHosts(setting), ...webNames, host, name, 'localhost']) : [],
   }
 }

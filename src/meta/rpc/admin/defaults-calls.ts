@@ -25,18 +25,21 @@ export function createDefaultsCalls(
       objectOwnership = '',
       encrypts = false,
       minioCompatible = false,
+      virtualHost = false,
     } = deps.machine.points.defaults()
-    return { replicaLimit, objectOwnership, encryption: encrypts, minioCompatible }
+    return { replicaLimit, objectOwnership, encryption: encrypts, minioCompatible, virtualHost }
   }
   return {
     getDefaults: async (_request, _ticket, caller) => {
       await barrier(caller)
       return describe()
     },
-    setDefaults: async ({ replicas, objectOwnership, lowerReplicas, encryption, minioCompatible }, _ticket, caller) => {
+    setDefaults: async (request, _ticket, caller) => {
+      const { replicas, objectOwnership, lowerReplicas } = request
       const switches = {
-        encrypts: switchOf(encryption, 'encryption'),
-        minioCompatible: switchOf(minioCompatible, 'minio_compatible'),
+        encrypts: switchOf(request.encryption, 'encryption'),
+        minioCompatible: switchOf(request.minioCompatible, 'minio_compatible'),
+        virtualHost: switchOf(request.virtualHost, 'virtual_host'),
       }
       const named = objectOwnership === '' ? [] : [objectOwnership]
       const ownerships = named.map((name) => nameOf(name, [...objectOwnerships, 'none'], 'object_ownership'))
@@ -47,7 +50,7 @@ export function createDefaultsCalls(
         objectOwnership: ownerships.map((name) => (name === 'none' ? undefined : name)),
         lowersReplicas: lowerReplicas,
       } as const
-      if ((switches.encrypts ?? switches.minioCompatible) !== undefined) {
+      if (Object.values(switches).some((value) => value !== undefined)) {
         requireVersion(bucketDefaultsVersion, deps.machine.cluster()?.version)
         if (switches.encrypts === true) await recordMasterKey(deps)
         await proposeTo(deps, { kind: 'setBucketDefaults', nowMs: command.nowMs, ...switches }, undefined, caller)

@@ -44,6 +44,7 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
     if (typeof change.policy === 'string' || change.minioCompatible) await barrier(caller)
     return toChange(deps, name, change)
   }
+  const hasDefaults = (): boolean => (deps.machine.cluster()?.version ?? 0) >= bucketDefaultsVersion
   const create = async (command: Creation, ticket: Ticket | undefined, caller: Caller) => {
     const { name, nowMs } = command
     if (command.kind === 'createOwnedBucket' && command.change.set.encryption) await recordMasterKey(deps)
@@ -66,10 +67,15 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
     createConfiguredBucket: async (request, ticket, caller) => {
       const plain = toCreateBucket(request, now())
       const owner = request.owner ? toOwner(request.owner) : creatorOf(caller, plain.name)
-      const { minioCompatible, ...given } = parseBucketChange(request.config)
-      // An earlier cluster version has no such default to keep away.
-      const hasDefault = (deps.machine.cluster()?.version ?? 0) >= bucketDefaultsVersion
-      const config = minioCompatible || (hasDefault && minioCompatible === null) ? { ...given, minioCompatible } : given
+      const { minioCompatible, acl, ...given } = parseBucketChange(request.config)
+      const isFromS3 = request.owner || caller.principal?.kind === 'node'
+      const config = {
+        ...given,
+        // An earlier cluster version has no such default to keep away.
+        ...((minioCompatible || (hasDefaults() && minioCompatible === null)) && { minioCompatible }),
+        // MinIO ignores the ACL of CreateBucket.
+        ...(acl && !(isFromS3 && deps.machine.points.defaults().minioCompatible) && { acl }),
+      }
       // As in Amazon S3, object lock on a new bucket enables versioning.
       const change = await checked(
         plain.name,
@@ -83,13 +89,14 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
       await barrier(caller)
       return describeBucket(deps, name)
     },
-    configureBucket: async ({ name, change }, ticket, caller) => {
+    configureBucket: async ({ name, change, keepOrigins }, ticket, caller) => {
       checkBucketName(name)
+      const keepsOrigins = keepOrigins && hasDefaults()
       const command = {
         kind: 'configureBucket',
         nowMs: now(),
         name,
-        change: await checked(name, parseBucketChange(change), caller),
+        change: { ...(await checked(name, parseBucketChange(change), caller)), ...(keepsOrigins && { keepsOrigins }) },
       } as const
       if (command.change.minioCompatible) await refuseLeadingSlashes(deps, name)
       if (command.change.set.encryption) await recordMasterKey(deps)

@@ -136,6 +136,9 @@ export async function startMigration(
   await checkDestination(operator, bucket)
   if ((await store.buckets.get(bucket, { signal }).catch(orUndefined)) === undefined) {
     await store.buckets.create(bucket, { signal })
+    // The source decides this, and not the cluster's default.
+    if (!config.minioCompatible && (await store.buckets.get(bucket, { signal })).config.minioCompatible)
+      await store.buckets.configure(bucket, { minioCompatible: null }, { signal })
   }
   const { feed } = await applyFirst({ store, bucket }, config, signal)
   // Readers can move here before the migration is finished.

@@ -53,6 +53,7 @@ describe('S3: an application with a grant', () => {
       await app.send(new s3.HeadBucketCommand({ Bucket }))
       await app.send(new s3.GetBucketVersioningCommand({ Bucket }))
       await app.send(new s3.GetObjectAclCommand({ Bucket, Key: 'in/k' }))
+      if (level === 'write') await app.send(new s3.PutObjectAclCommand({ Bucket, Key: 'in/k', ACL: 'private' }))
       expect(await s3Failure(app.send(new s3.GetObjectLockConfigurationCommand({ Bucket })))).to.match(/^404/)
       for (const more of [{ ACL: 'public-read' }, { ObjectLockEnabledForBucket: true }] as const) {
         const failure = await s3Failure(app.send(new s3.CreateBucketCommand({ Bucket, ...more })))
@@ -85,6 +86,19 @@ describe('S3: an application with a grant', () => {
     expect((await kit.send({ as: 'anonymous', method: 'PUT', path: `/${Bucket}` })).status).to.equal(403)
   })
 
+  it('gets no answer that a Deny or the scope of its key forbids', async () => {
+    await start()
+    const scope = JSON.stringify({ Statement: [{ Effect: 'Allow', Action: 's3:*', Resource: 'arn:aws:s3:::other/*' }] })
+    const scoped = kit.client(await kit.store.access.keys.add(user, { policy: scope }))
+    expect(await s3Failure(scoped.send(new s3.CreateBucketCommand({ Bucket })))).to.equal('403 AccessDenied')
+    const Statement = [{ Effect: 'Deny', Action: ['s3:CreateBucket', 's3:ListBucket'], Resource: '*' }]
+    await kit.store.access.policies.put(user, JSON.stringify({ Statement }))
+    const denied = kit.client(await kit.store.access.users.add(`${user}-denied`, { policies: [user] }))
+    await kit.store.access.grant(`${user}-denied`, 'write', Bucket)
+    expect(await s3Failure(denied.send(new s3.CreateBucketCommand({ Bucket })))).to.equal('403 AccessDenied')
+    expect(await s3Failure(denied.send(new s3.HeadBucketCommand({ Bucket })))).to.match(/^403/)
+  })
+
   it('takes the presigned put of the default SDK', async () => {
     await start()
     const url = await getSignedUrl(app, new s3.PutObjectCommand({ Bucket, Key: 'k' }))
@@ -107,7 +121,21 @@ describe('S3: an application with a grant', () => {
     expect(await preflight('https://other.example')).to.include({
       'access-control-allow-origin': 'https://other.example',
     })
+    const own = { origins: [origin], methods: ['PUT'], headers: ['*'], exposeHeaders: [], maxAgeSeconds: 9 } as const
+    await kit.store.buckets.configure(Bucket, { cors: [own] })
+    await holdfast(`bucket cors ${Bucket} --allow *`)
+    await until(
+      'all are allowed',
+      async () => 'access-control-allow-origin' in (await preflight('https://third.example')),
+    )
+    expect(await preflight(origin)).to.include({ ...allowed, 'access-control-max-age': '9' })
     expect((await holdfast(`bucket cors ${Bucket} --allow app.example/page`)).code).to.equal(2)
+  })
+
+  it('allows no origin in a bucket that only copies the setting of another', async () => {
+    await start()
+    const details = await kit.store.buckets.configure(Bucket, { minioCompatible: true }, { keepOrigins: true })
+    expect([details.config.minioCompatible, details.allowsAllOrigins]).to.eql([true, undefined])
   })
 
   it('gives new buckets the defaults, unless their creation removes them', async () => {
@@ -118,6 +146,9 @@ describe('S3: an application with a grant', () => {
       await kit.store.admin.defaults.set({ replicas: 'grow' })
       const { config } = await kit.store.buckets.get(await kit.bucket({ ACL: 'public-read' }))
       expect(config).to.eql({ encryption: 'cluster', minioCompatible: true, ownership: 'BucketOwnerEnforced' })
+      const acl = [{ grantee: 'AllUsers', permission: 'READ' }] as const
+      await kit.store.buckets.create('with-acl', { config: { acl, ownership: null } })
+      expect((await kit.store.buckets.get('with-acl')).config.acl).to.eql(acl)
       await start({ encryption: null, minioCompatible: null })
       for (const name of [old, Bucket])
         expect((await kit.store.buckets.get(name)).config).to.eql({ ownership: 'BucketOwnerEnforced' })
@@ -164,10 +195,25 @@ describe('S3: an application with a grant', () => {
     await refusals('InvalidAccessKeyId')
     const own = (await kit.store.usage.refusals()).filter(({ bucket }) => bucket === Bucket)
     expect(own.map(({ command }) => command)).to.eql([
-      `holdfast policy check ${user} s3:PutObject ${Bucket}`,
+      `holdfast policy check ${user} s3:PutObject ${Bucket} --key ${key.accessKeyId}`,
       'holdfast key add USER',
     ])
     expect(own[1]?.key).to.have.length(7)
+  })
+
+  it('suggests no whole bucket for a user with a prefix, no mb for a bucket that exists, and nothing for a probe', async () => {
+    await start({}, 'write', 'in/')
+    await kit.store.buckets.create(`${Bucket}-other`)
+    await s3Failure(put({ Key: 'out/k' }))
+    await s3Failure(app.send(new s3.GetBucketTaggingCommand({ Bucket })))
+    for (const name of ['other', 'new'])
+      await s3Failure(app.send(new s3.CreateBucketCommand({ Bucket: `${Bucket}-${name}` })))
+    expect((await refusals('AccessDenied', 4)).map(({ command }) => command)).to.have.members([
+      `holdfast grant ${user} write ${Bucket}/PREFIX`,
+      '',
+      `holdfast grant ${user} write ${Bucket}-other`,
+      `holdfast mb ${Bucket}-new && holdfast grant ${user} write ${Bucket}-new`,
+    ])
   })
 
   it('keeps the refusals of a proved key through a flood of others', async () => {

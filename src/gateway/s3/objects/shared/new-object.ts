@@ -37,15 +37,6 @@ function ownerOf(user: Owner | undefined, bucket: BucketDetails, headers: Reques
   return isGivenAway ? bucket.owner : user
 }
 
-/**
- * Amazon documents that `BucketOwnerEnforced` refuses the ACL `private`. But rclone and others send it unasked, and it
- * shares nothing. So it is accepted where buckets get that control without asking for it.
- */
-function isHarmlessAcl({ config, defaultOwnership }: BucketDetails, headers: RequestHeaders): boolean {
-  const isByDefault = config.ownership === 'BucketOwnerEnforced' && defaultOwnership === 'BucketOwnerEnforced'
-  return isByDefault && headers['x-amz-acl'] === 'private'
-}
-
 /** A copy that keeps the tags of its source does not use `x-amz-tagging`, so that header must not satisfy a policy. */
 function storedTagContext(headers: RequestHeaders, tags: Tags | undefined): Context {
   if (tags === undefined) return {}
@@ -76,7 +67,7 @@ export async function authorizeNewObject(
   const acl = bucket.config.minioCompatible
     ? undefined
     : await aclOfHeaders(call, headers, owner ?? bucket.owner, bucket.owner)
-  if (acl !== undefined && !isHarmlessAcl(bucket, headers)) checkAclAllowed(bucket.config, headers, acl)
+  if (acl !== undefined) checkAclAllowed(bucket, headers, acl)
 
   const owners = [owner, bucket.owner]
   const effect = acl && { aliases: aclAliases(acl, owners) }

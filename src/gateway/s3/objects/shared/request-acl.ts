@@ -5,13 +5,13 @@ import { cannedAcl, grantsOfHeaders, grantsOfXml, type NamedGrant } from '../../
 import type { RequestHeaders } from '../../../../core/s3/objects/header-text.ts'
 import type { XmlElement } from '../../../../core/s3/xml.ts'
 import { isPublicAcl } from '../../../../model/access/acl.ts'
-import type { BucketConfig } from '../../../../sdk/api/bucket-types.ts'
+import type { BucketDetails } from '../../../../sdk/api/bucket-types.ts'
 import type { AclGrant, Owner } from '../../../../sdk/api/object-types.ts'
 import type { Authorizer, S3Call } from '../../call.ts'
 import { sharingGrants } from '../../../../core/auth/deny/acl-keys.ts'
 
 const noAcls =
-  'The bucket does not allow ACLs. Send none, or have an administrator run "holdfast bucket minio-compatible BUCKET on", which accepts and ignores them. A bucket policy makes objects public.'
+  'The bucket does not allow ACLs. Send none, or have an administrator run "holdfast bucket minio-compatible BUCKET on", which ignores them, and also allows forced deletes and the pages of every origin. A bucket policy makes objects public.'
 
 type Users = Pick<Authorizer, 'findUser'>
 
@@ -59,9 +59,19 @@ export async function aclOfRequest(
   return resolved(call, document.grants)
 }
 
+/**
+ * Amazon documents that `BucketOwnerEnforced` refuses the ACL `private`. But rclone and others send it unasked, and it
+ * shares nothing. So it is accepted where buckets get that control without asking for it.
+ */
+function isHarmlessAcl({ defaultOwnership }: BucketDetails, headers: RequestHeaders): boolean {
+  const canned = headers['x-amz-acl']
+  return canned === 'bucket-owner-full-control' || (canned === 'private' && defaultOwnership === 'BucketOwnerEnforced')
+}
+
 /** Throws if the bucket's ownership setting or public access block refuses the ACL that came with these headers. */
-export function checkAclAllowed(config: BucketConfig, headers: RequestHeaders, acl: readonly AclGrant[]): void {
-  if (config.ownership === 'BucketOwnerEnforced' && headers['x-amz-acl'] !== 'bucket-owner-full-control') {
+export function checkAclAllowed(bucket: BucketDetails, headers: RequestHeaders, acl: readonly AclGrant[]): void {
+  const { config } = bucket
+  if (config.ownership === 'BucketOwnerEnforced' && !isHarmlessAcl(bucket, headers)) {
     throw new S3Error('AccessControlListNotSupported', noAcls)
   }
   if (config.publicAccessBlock?.blockPublicAcls === true && isPublicAcl(acl)) {
@@ -71,12 +81,12 @@ export function checkAclAllowed(config: BucketConfig, headers: RequestHeaders, a
 
 /** Like `checkAclAllowed`, for PutObjectAcl and PutBucketAcl. MinIO accepts these only if they share nothing. */
 export function checkAclChange(
-  config: BucketConfig,
+  bucket: BucketDetails,
   headers: RequestHeaders,
   acl: readonly AclGrant[],
   owners: readonly (Owner | undefined)[],
 ): void {
-  if (config.minioCompatible !== true) return checkAclAllowed(config, headers, acl)
+  if (bucket.config.minioCompatible !== true) return checkAclAllowed(bucket, headers, acl)
   if (sharingGrants(acl, owners).length === 0) return
   throw new S3Error('NotImplemented', 'A MinIO-compatible bucket takes only the ACL private: use a bucket policy')
 }

@@ -1,7 +1,7 @@
 /** The operations on an object's tags, ACL, retention and legal hold. */
 
 import { tagContext } from '../../../core/auth/decide.ts'
-import { aclAliases } from '../../../core/auth/deny/acl-keys.ts'
+import { aclAliases, sharingGrants } from '../../../core/auth/deny/acl-keys.ts'
 import { taggingEffect } from '../../../core/auth/deny/effects.ts'
 import { impliedByTags } from '../../../core/auth/deny/setting-effects.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
@@ -93,16 +93,24 @@ export async function getObjectAcl(call: S3Call): Promise<S3Response> {
   return { headers: versionHeader(head), body }
 }
 
-export function putObjectAcl(call: S3Call): Promise<S3Response> {
+export async function putObjectAcl(call: S3Call): Promise<S3Response> {
+  const action = 's3:PutObjectAcl'
+  // The right to set `private` covers an ACL in the body that shares nothing. s3cmd sends one after each copy.
+  const mayBePrivate = !call.headers['x-amz-acl'] && !(await call.allows({ action }))
+  const asPrivate = mayBePrivate ? { context: { 's3:x-amz-acl': 'private' } } : {}
   // The body can be read only once, but the ACL is built again for the owner of a version that replaced the first.
   let document: Promise<XmlElement> | undefined
   const readDocument = (): Promise<XmlElement> => (document ??= call.payload.xml('AccessControlPolicy'))
-  return update(call, 's3:PutObjectAcl', {}, async (head) => {
+  return update(call, action, asPrivate, async (head) => {
     const bucket = await call.bucket()
     const acl = await aclOfRequest(call, head.owner ?? bucket.owner, bucket.owner, readDocument)
-    const effect = { aliases: aclAliases(acl, [head.owner, bucket.owner]) }
-    await call.authorize(intentOf({ ...versionNameOf(call), action: 's3:PutObjectAcl', effect }, head))
-    checkAclChange(bucket, call.headers, acl, [head.owner, bucket.owner])
+    const owners = [head.owner, bucket.owner]
+    const facts = {
+      ...(sharingGrants(acl, owners).length === 0 && asPrivate),
+      effect: { aliases: aclAliases(acl, owners) },
+    }
+    await call.authorize(intentOf({ ...versionNameOf(call), action, ...facts }, head))
+    checkAclChange(bucket, call.headers, acl, owners)
     return { acl }
   })
 }

@@ -52,8 +52,11 @@ describe('S3: an application with a grant', () => {
       await app.send(new s3.CreateBucketCommand({ Bucket, ACL: 'private' }))
       await app.send(new s3.HeadBucketCommand({ Bucket }))
       await app.send(new s3.GetBucketVersioningCommand({ Bucket }))
-      await app.send(new s3.GetObjectAclCommand({ Bucket, Key: 'in/k' }))
-      if (level === 'write') await app.send(new s3.PutObjectAclCommand({ Bucket, Key: 'in/k', ACL: 'private' }))
+      const { Owner, Grants } = await app.send(new s3.GetObjectAclCommand({ Bucket, Key: 'in/k' }))
+      for (const acl of level === 'write'
+        ? [{ ACL: 'private' as const }, { AccessControlPolicy: { Owner, Grants } }]
+        : [])
+        await app.send(new s3.PutObjectAclCommand({ Bucket, Key: 'in/k', ...acl }))
       expect(await s3Failure(app.send(new s3.GetObjectLockConfigurationCommand({ Bucket })))).to.match(/^404/)
       for (const more of [{ ACL: 'public-read' }, { ObjectLockEnabledForBucket: true }] as const) {
         const failure = await s3Failure(app.send(new s3.CreateBucketCommand({ Bucket, ...more })))
@@ -69,11 +72,14 @@ describe('S3: an application with a grant', () => {
     await app.send(new s3.PutObjectAclCommand({ Bucket, Key: 'in/k', ACL: 'private' }))
     const Statement = [{ Effect: 'Allow', Principal: '*', Action: 's3:*', Resource: `arn:aws:s3:::${Bucket}/*` }]
     const Policy = JSON.stringify({ Statement })
-    const everyone = 'uri="http://acs.amazonaws.com/groups/global/AllUsers"'
+    const URI = 'http://acs.amazonaws.com/groups/global/AllUsers'
+    const everyone = `uri="${URI}"`
+    const Grants: s3.Grant[] = [{ Grantee: { Type: 'Group', URI }, Permission: 'READ' }]
     for (const send of [
       () => put({ ACL: 'public-read' }),
       () => app.send(new s3.PutObjectAclCommand({ Bucket, Key: 'in/k', ACL: 'public-read' })),
       () => app.send(new s3.PutObjectAclCommand({ Bucket, Key: 'in/k', GrantRead: everyone })),
+      () => app.send(new s3.PutObjectAclCommand({ Bucket, Key: 'in/k', AccessControlPolicy: { Grants } })),
       () => app.send(new s3.PutBucketAclCommand({ Bucket, ACL: 'private' })),
       () => app.send(new s3.PutBucketPolicyCommand({ Bucket, Policy })),
       () => app.send(new s3.GetBucketPolicyCommand({ Bucket })),

@@ -86,7 +86,8 @@ export function checkAclChange(
   acl: readonly AclGrant[],
   owners: readonly (Owner | undefined)[],
 ): void {
-  if (bucket.config.minioCompatible !== true) return checkAclAllowed(bucket, headers, acl)
-  if (sharingGrants(acl, owners).length === 0) return
+  const isMinio = bucket.config.minioCompatible === true
+  if ((isMinio || bucket.defaultOwnership === 'BucketOwnerEnforced') && sharingGrants(acl, owners).length === 0) return
+  if (!isMinio) return checkAclAllowed(bucket, headers, acl)
   throw new S3Error('NotImplemented', 'A MinIO-compatible bucket takes only the ACL private: use a bucket policy')
 }

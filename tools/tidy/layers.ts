@@ -82,6 +82,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console/objects/protocol.ts',
       'console/protocol.ts',
       'console/trend.ts',
+      'cli/access/refusals.ts',
+      'sdk/usage/types.ts',
       'cli/archive/facts.ts',
       'cli/can-lose.ts',
       'cli/endpoint/rows.ts',

@@ -2,7 +2,6 @@
 
 import { copiesNeeded } from '../../core/meta/objects/acks.ts'
 import { S3Error } from '../../core/s3/errors.ts'
-import type { Site } from '../../core/s3/request/head.ts'
 import { shedSignal } from '../../drivers/http/http-shed.ts'
 import { listenRawWeb, type WebOptions } from '../../drivers/http/http-web.ts'
 import { createDigests } from '../../drivers/digests/digests.ts'
@@ -32,7 +31,7 @@ import { listenObjects, type ObjectsPort } from './objects-port.ts'
 import { refusePlainHttp } from './plain-http.ts'
 import { withProbes } from './probes.ts'
 import type { ServingSettings } from './settings.ts'
-import { followNames, followProxies, followPublic } from '../server/endpoint/follow.ts'
+import { followPublic, followSite } from '../server/endpoint/follow.ts'
 
 /** Memory for the chunks of uploads that are still arriving. About 17 uploads at once get chunks of full size. */
 const gatherBytes = 96 * 1024 * 1024
@@ -108,8 +107,7 @@ async function listen(
   const limits = overrides.limits ?? new RequestLimits(env.clock)
   const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
   cleanups.add(() => accessLog?.flush())
-  const given: Site = { domains: settings.domains, isTrustedProxy: followProxies(published, settings.trustedProxies) }
-  const site = followNames(published, given)
+  const site = followSite(published, settings)
   const access = new GatewayAccess(store, env.clock)
   const closing = new AbortController()
   const operations = [...s3Operations, ...minioOperations(env.clock, closing.signal)]
@@ -135,13 +133,12 @@ async function listen(
   })
   const notReady = (): string | undefined => watch.notReady()
   const check = (): string | undefined => watch.check()
-  const metrics = (): string => env.metrics.render()
   const ready = (): boolean => check() === undefined
   const answer = withoutMinioAdmin((request) => s3.answer(request), parts)
   const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
     notReady: check,
-    metrics: settings.showsMetrics ? (overrides.allMetrics ?? metrics) : undefined,
+    metrics: settings.showsMetrics ? (overrides.allMetrics ?? (() => env.metrics.render())) : undefined,
     hasBucket: async (name) =>
       notReady() === undefined &&
       store.buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(Boolean, () => false),

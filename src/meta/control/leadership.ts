@@ -457,10 +457,9 @@ export class Leadership {
   }
 
   async #readStatus(): Promise<LeaderStatus> {
-    const { context, topology, health, incidents, repair, scrub, sessions, trim, erasure } = this
-    const { idleUploads } = this.lifecycle
+    const { context, topology, health, incidents, repair, scrub, sessions, trim, erasure, checks, space, work } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, erasure, tolerance: this.#tolerance }
-    const reports = { checks: this.checks, space: this.space, overdue: this.#overdue, work: this.work, idleUploads }
+    const reports = { checks, space, work, overdue: this.#overdue, idleUploads: this.lifecycle.idleUploads }
     const status = await controlStatus(context, { ...sources, ...reports, sawAll: () => this.#scan.sawAll })
     const jobs = await this.jobs.status()
     return { ...status, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }

@@ -22,12 +22,15 @@ export function followPublic(dir: string | undefined): () => ClusterPublic | und
   }
 }
 
-/** Adds the server's current names to the domains of `given`. */
-export function followNames(published: () => Pick<ClusterPublic, 'domains'> | undefined, given: Site): Site {
+/** Adds the server's current names and proxies to the `given` ones. */
+export function followSite(
+  published: () => ClusterPublic | undefined,
+  given: { readonly domains: readonly string[]; readonly trustedProxies: readonly string[] },
+): Site {
   let own: readonly string[] | undefined
   let all = given.domains
   return {
-    isTrustedProxy: given.isTrustedProxy,
+    isTrustedProxy: followProxies(published, given.trustedProxies),
     get domains() {
       const names = published()?.domains
       // A name under a given domain is a bucket.

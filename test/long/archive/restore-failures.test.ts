@@ -24,10 +24,11 @@ requires('minio').describe('long: failures of a restore from the archive', () =>
   let flags: string[]
   const put = (on: TestMachine, key: string): Promise<unknown> => on.s3('PUT', `/photos/${key}`, contentOf(key))
 
-  /** Starts a restore, and resolves when it waits for a file of this folder. */
+  /** Starts a restore, and resolves when it has begun to write and waits for a file of this folder. */
   async function restoreUntil(target: TestMachine, folder: string): Promise<void> {
     proxy.faults = 0
-    proxy.faultOf = (path) => (path.includes(`/${folder}/`) ? 'hold' : undefined)
+    proxy.faultOf = (path) =>
+      path.includes(`/${folder}/`) && existsSync(join(target.dir, 'server.json')) ? 'hold' : undefined
     const { child } = site.restore(target, ...flags)
     await until(`it reads ${folder}`, () => proxy.faults > 0 || child.exitCode !== null)
     expect(child.exitCode, target.running.output()).to.equal(null)

@@ -79,6 +79,10 @@ function gauges(connections: number, inFlight: number, isReady: boolean): Sample
   ]
 }
 
+function hasBucket({ buckets }: Store, name: string): Promise<boolean> {
+  return buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(Boolean, () => false)
+}
+
 async function listen(
   settings: ServingSettings,
   fields: LogFields,
@@ -133,15 +137,14 @@ async function listen(
   })
   const notReady = (): string | undefined => watch.notReady()
   const check = (): string | undefined => watch.check()
+  const metrics = (): string => env.metrics.render()
   const ready = (): boolean => check() === undefined
   const answer = withoutMinioAdmin((request) => s3.answer(request), parts)
   const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
     notReady: check,
-    metrics: settings.showsMetrics ? (overrides.allMetrics ?? (() => env.metrics.render())) : undefined,
-    hasBucket: async (name) =>
-      notReady() === undefined &&
-      store.buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(Boolean, () => false),
+    metrics: settings.showsMetrics ? (overrides.allMetrics ?? metrics) : undefined,
+    hasBucket: async (name) => notReady() === undefined && hasBucket(store, name),
   })
   const server = await listenRawWeb(settings.host, settings.port, handler, {
     purpose: 'S3',

@@ -21,6 +21,8 @@ type Buckets = Pick<GatewayAccess, 'knowsBucket'>
 const unknownKeyChars = 4
 /** The other statuses report the state of an object, or a failure of the cluster. */
 const refusingStatuses: ReadonlySet<number> = new Set([400, 403, 405, 411, 501])
+/** `mc alias set` tests its key on a bucket that cannot exist. */
+const mcProbe = /^probe-b(ucket-)?sign-/
 /** The client has left or stalled. */
 const ofConnection: ReadonlySet<string> = new Set(['IncompleteBody', 'RequestTimeout'])
 
@@ -114,7 +116,8 @@ export function refusalOf(progress: Progress, failure: S3Error, access: Buckets)
   // `corsRefusalOf` explains a preflight request.
   if (!isRefusal || ofConnection.has(code) || progress.request.method === 'OPTIONS') return undefined
   const caller = callerOf(progress, access)
-  if (caller.key === '' && caller.bucket === '') return undefined
+  if ((caller.key === '' && caller.bucket === '') || (code === 'NoSuchBucket' && mcProbe.test(caller.bucket)))
+    return undefined
   return { ...caller, code, ...causeOf(failure, caller, progress, access) }
 }
 

@@ -131,7 +131,7 @@ requires(ageingNeeds()).describe('the recipes for S3 clients', function (this: M
     const origin = `http://127.0.0.1:${port}`
     const allow = filled(guide.next('--allow'), { 'https://app.example.com': origin }).code.trim()
     const url = (await run([...node, guide.next('getSignedUrl').code])).trim()
-    const script = `${guide.next('fetch').code}; upload(${JSON.stringify(url)}, new Blob(['a cat'], { type: 'image/jpeg' }))`
+    const script = `(${guide.next('fetch').code})(${JSON.stringify(url)}, new Blob(['a cat'], { type: 'image/jpeg' }))`
     guide.end()
     const site = createServer((_request, response) => response.end('<!doctype html>')).listen(port, '127.0.0.1')
     const { browser, page } = await openBrowser([`--host-resolver-rules=MAP *.${name} ${one.host}`])

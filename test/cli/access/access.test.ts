@@ -65,7 +65,8 @@ describe('access commands of the command line', () => {
       expect(out, err).to.include('new bucket saved')
       await fails(add, errorTable.ALREADY_EXISTS.exit, /name a new directory/, { clientVariables })
       await rename(saved, moved)
-      const script = '. "$1/env"; cd /; echo $AWS_ACCESS_KEY_ID; echo $AWS_SECRET_ACCESS_KEY; cat "$AWS_CA_BUNDLE"'
+      const script =
+        '. "$1/env"; cd /; echo $AWS_ACCESS_KEY_ID; echo $AWS_SECRET_ACCESS_KEY; [ -s "$AWS_CA_BUNDLE" ] && cat "$(dirname "$AWS_CA_BUNDLE")/ca.pem"'
       const [id, secret = '', ca] = String(execFileSync('bash', ['-c', script, 'bash', moved])).split('\n')
       const user = (await json<UserEntry[]>('user ls')).find(({ name }) => name === 'saver')
       expect(user?.grants).to.deep.equal([{ level: 'write', bucket: 'saved', prefix: '' }])

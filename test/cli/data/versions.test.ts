@@ -81,7 +81,7 @@ describe('versions, bucket settings and links', () => {
     ]
     await ok(`bucket policy ${bucket} -`, input(JSON.stringify({ Version: '2012-10-17', Statement })))
     expect(await ok(`bucket show ${bucket}`)).to.match(
-      /versioning +on\nencryption +on\n.*GOVERNANCE for 1 day.*\n.*logs: prefix logs\/: expire after 30 days\npolicy +set/,
+      /versioning +on\nencryption +on\n.*GOVERNANCE for 1 day.*\n.*logs: prefix logs\/: expire after 30 days\nidle uploads +aborted after 7 days.*\npolicy +set/,
     )
     await ok(`bucket policy ${bucket} --remove`)
     await fails(`bucket policy ${bucket}`, 3, 'has no bucket policy')

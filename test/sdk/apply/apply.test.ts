@@ -99,7 +99,7 @@ describe('apply', () => {
       const before = await state()
       for (const text of [
         'users: { dev: { policies: [admin] } }',
-        'buckets: { more: {}, photos: { cors: none } }',
+        'buckets: { more: {}, photos: { policy: none } }',
         'buckets: { more: { quota: 1GB } }',
       ]) {
         const { code, message } = await failureOf(login('dev').apply(fileOf(text)))

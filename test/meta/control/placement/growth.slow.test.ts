@@ -147,6 +147,9 @@ describe('replicas that grow', () => {
       replicas: 'fixed',
       currentReplicas: 3,
       objectOwnership: null,
+      encryption: false,
+      minioCompatible: false,
+      virtualHost: false,
     })
     const lowered = await failureOf(cluster.run(store.admin.defaults.set({ lowerReplicas: true })))
     expect(lowered.code).to.equal('CONDITION_FAILED')

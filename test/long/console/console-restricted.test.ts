@@ -130,7 +130,7 @@ requires(aBrowser).describe('real processes: restricted users in the console', (
       (await sendRaw(link.origin, { path: link.pathname + link.search }, await readFile(ca, 'utf8'))).text,
     ).to.equal('new')
     await user.visit(`${url}#/objects/home`)
-    await offers('buckets', 'home/u/ann/')
+    await offers('buckets', 'Settings', 'home/u/ann/')
     await checkPage(user.page, 'Your folders')
   })
 

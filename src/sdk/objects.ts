@@ -9,7 +9,8 @@ import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import type { holdfast } from '../wire/messages.ts'
 import type { Commits } from './write/commits.ts'
-import { chunksOfPage, type DownloadDeps, openedBytes, type OpenedObject } from './read/download.ts'
+import { type DownloadDeps, openedBytes, type OpenedObject } from './read/download.ts'
+import { chunksOfPage } from './read/manifest-pages.ts'
 import { CacheAdmission } from './read/cache-admission.ts'
 import { OpenedVersion } from './read/opened-version.ts'
 import { Prefetch } from './read/prefetch.ts'
@@ -78,7 +79,7 @@ export function openedOf(deps: DownloadDeps, bucket: string, reply: holdfast.v1.
     manifest: {
       manifest: reply.manifest,
       pages: record.size === 0 ? 0 : Math.max(1, reply.pages),
-      first: chunksOfPage(deps, reply.manifest, 0, reply.first),
+      first: chunksOfPage(deps, { manifest: reply.manifest, page: 0 }, reply.first),
       chunkBytes: reply.chunkBytes,
       hasParts: (entry.attributes?.parts ?? 0) > 0,
     },

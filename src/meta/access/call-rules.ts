@@ -192,7 +192,13 @@ export const callRules: CallRules = {
   },
   manifestPage: {
     needs: pageNeeds,
-    request: ({ manifest, page, stripesOf }, scope) => ({ manifest: scope.manifestOf(manifest), page, stripesOf }),
+    request: ({ manifest, page, stripesOf, firstChunk, chunkCount }, scope) => ({
+      manifest: scope.manifestOf(manifest),
+      page,
+      stripesOf,
+      firstChunk,
+      chunkCount,
+    }),
     reply: (reply, { manifest }, scope) => {
       if (parseHandle(manifest) === undefined) scope.requireUpload(manifest)
       return reply

@@ -71,7 +71,7 @@ import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model
 import type { KvEntry, KvRange, KvSnapshot } from '../../ports/kv.ts'
 import { bucketsWithFeed, createFeedPoints, type FeedPoints } from '../feed/queries.ts'
 import { createJobQueries, type JobQueries } from '../jobs/queries.ts'
-import { compositePage } from '../uploads/composite.ts'
+import { compositePage, type PageSection, wholePage } from '../uploads/composite.ts'
 import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
 import { objectRange, scanOf } from './scan.ts'
@@ -214,7 +214,7 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries, U
   /** The manifests created by the commit that still exist. */
   manifestsOf(commitId: CommitId): Promise<{ id: string; record: ManifestRecord }[]>
   /** Unlike `MetaPoints.page`, this also assembles the pages of a composite manifest. */
-  page(manifest: string, page: number): Promise<readonly PageChunk[] | undefined>
+  page(manifest: string, page: number, section?: PageSection): Promise<readonly PageChunk[] | undefined>
   chunk(id: ChunkId): Promise<ChunkRecord | undefined>
   /** The chunks of `ids`, in their order. Ids that lie close together are read in one scan. */
   chunks(ids: readonly ChunkId[]): Promise<(ChunkRecord | undefined)[]>
@@ -292,8 +292,9 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...createUsageQueries(current),
     ...createJobQueries(current),
     ...createStripeQueries(current),
-    page: async (manifest, page) =>
-      (await single.page(manifest, page)) ?? compositePage(uploads, single.page, manifest, page),
+    page: async (manifest, page, section = wholePage) =>
+      (await single.page(manifest, page))?.slice(section.from, section.to) ??
+      compositePage(uploads, single.page, manifest, page, section),
   }
 }
 

@@ -7,6 +7,7 @@
 
 import type { PageChunk } from '../../core/meta/schema/records.ts'
 import type { PartRecord } from '../../core/meta/schema/upload-records.ts'
+import { plainLength } from '../../core/object/encrypted-size.ts'
 import { limits } from '../../model/limits.ts'
 import type { UploadQueries } from './queries.ts'
 
@@ -18,6 +19,14 @@ interface Position {
   readonly size: number
   readonly chunks: number
 }
+
+/** Positions in a page. `to` is not included. */
+export interface PageSection {
+  readonly from: number
+  readonly to: number
+}
+
+export const wholePage: PageSection = { from: 0, to: limits.pageChunksMax }
 
 export interface PlacedPart {
   readonly part: PartRecord
@@ -55,21 +64,45 @@ export async function partsWithin(
   return found
 }
 
-/** `storedPage` reads the page record of a part's manifest. */
+/** Reads the page record of a part's manifest. */
+type StoredPage = (manifest: string, page: number) => Promise<readonly PageChunk[] | undefined>
+
+/** The chunks and plain bytes before the chunk that holds byte `offset`, which lies in that part. */
+export async function chunkStart(
+  storedPage: StoredPage,
+  { part, start }: PlacedPart,
+  offset: number,
+): Promise<Omit<Position, 'parts'> | undefined> {
+  let { size, chunks } = start
+  for (let page = 0; part.chunks > 1; page++) {
+    const stored = await storedPage(part.manifest, page)
+    if (stored === undefined) return undefined
+    for (const { length } of stored) {
+      const end = size + (part.storedSize === part.size ? length : plainLength(length))
+      if (end > offset) return { size, chunks }
+      size = end
+      chunks++
+    }
+  }
+  return start
+}
+
+/** Chunks `from` to `to` of a page. It reads only the parts that hold them. */
 export async function compositePage(
   tables: Tables,
-  storedPage: (manifest: string, page: number) => Promise<readonly PageChunk[] | undefined>,
+  storedPage: StoredPage,
   id: string,
   page: number,
+  section: PageSection,
 ): Promise<readonly PageChunk[] | undefined> {
   const { pageChunksMax } = limits
-  const first = page * pageChunksMax
-  const parts = await partsWithin(tables, id, 'chunks', first, first + pageChunksMax)
+  const [first, end] = [page * pageChunksMax + section.from, page * pageChunksMax + section.to]
+  const parts = await partsWithin(tables, id, 'chunks', first, end)
   if (parts === undefined || parts.length === 0) return undefined
   const reads: Promise<readonly PageChunk[] | undefined>[] = []
   for (const { part, start } of parts) {
     const from = Math.max(0, first - start.chunks)
-    const to = Math.min(part.chunks, first + pageChunksMax - start.chunks)
+    const to = Math.min(part.chunks, end - start.chunks)
     for (let at = from - (from % pageChunksMax); at < to; at += pageChunksMax) {
       const read = storedPage(part.manifest, at / pageChunksMax)
       reads.push(read.then((chunks) => chunks?.slice(Math.max(0, from - at), to - at)))

@@ -17,7 +17,7 @@ import { checkListing } from '../rpc/data/reads.ts'
 import { bucketNotFound } from '../rpc/data/suggest.ts'
 import type { MetaQueries } from '../state/queries.ts'
 import { foldedPrefix } from '../state/version-list.ts'
-import { partsWithin } from './composite.ts'
+import { chunkStart, partsWithin } from './composite.ts'
 import type { ListedUpload } from './queries.ts'
 import { toUploadName, type UploadName } from './requests.ts'
 
@@ -106,8 +106,10 @@ export async function seekManifest(
   const pages = (await queries.manifest(id))?.pages ?? 0
   const placed = pages === 0 ? undefined : await partsWithin(queries, id, 'size', offset, offset + 1)
   if (placed === undefined) throw gone(id)
-  const start = placed[0]?.start
-  if (start === undefined) throw new StoreError('INVALID_ARGUMENT', `offset ${offset} is beyond the end of the object`)
+  const [part] = placed
+  if (part === undefined) throw new StoreError('INVALID_ARGUMENT', `offset ${offset} is beyond the end of the object`)
+  const start = await chunkStart(queries.page, part, offset)
+  if (start === undefined) throw gone(id)
   const { pageChunksMax } = limits
   return { page: Math.floor(start.chunks / pageChunksMax), chunk: start.chunks % pageChunksMax, offset: start.size }
 }

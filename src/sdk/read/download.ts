@@ -14,15 +14,14 @@ import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { pieceMemory, allocateUninitialized } from '../../wire/byte-pool.ts'
 import { sliceOfChunk, type Span } from '../../core/object/range.ts'
-import { plainLength } from '../../core/object/encrypted-size.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
 import { readChunk, type ReadDeps } from './chunk-read.ts'
 import type { ReadClaim, ReadClaims } from './claims.ts'
-import { locateAll } from './chunk-source.ts'
-import { changedIfGone, locatedBytes, type LocatedChunk } from './read-failures.ts'
+import { chunksOfSpan, lengthIn, type OpenedManifest } from './manifest-pages.ts'
+import { locatedBytes } from './read-failures.ts'
 import type { Prefetch } from './prefetch.ts'
 import { Slice } from './slice.ts'
 import { SpanBuffer } from './span-buffer.ts'
@@ -30,7 +29,7 @@ import { linkMates, type MemberSlice, SharedMembers } from './stripes/shared-mem
 import type { StripeReads } from './stripes/stripe-reads.ts'
 import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
-import { blocksOfSlice, type ObjectKey, SpanDecryptor } from '../encryption/decrypt.ts'
+import { blocksOfSlice, SpanDecryptor } from '../encryption/decrypt.ts'
 import type { DownloadReports } from '../usage/download-reports.ts'
 import type { PageCheck } from '../../core/volume/page-check.ts'
 import type { CallLimits, ObjectEntry, StreamOptions } from '../api/types.ts'
@@ -60,18 +59,6 @@ export interface Reading extends DownloadDeps {
   readonly prefetch?: Prefetch | undefined
 }
 
-export interface OpenedManifest {
-  readonly manifest: string
-  readonly pages: number
-  readonly first: readonly LocatedChunk[]
-  /** Length of every chunk but the last; 0 when unknown, as from an older version. */
-  readonly chunkBytes: number
-  /** A multipart upload made the object, so meta can find the page of a byte. */
-  readonly hasParts?: boolean
-  /** Set to read an encrypted object. Spans and offsets are then those of its plain text. */
-  readonly key?: ObjectKey
-}
-
 export interface OpenedObject {
   readonly record: ObjectEntry
   readonly manifest: OpenedManifest
@@ -90,61 +77,6 @@ function textBytes(map: Readonly<Record<string, string>> = {}): number {
   let bytes = 0
   for (const [name, value] of Object.entries(map)) bytes += 2 * (name.length + value.length)
   return bytes
-}
-
-/** The chunks of a manifest page. They fetch the page again to renew their capabilities. */
-export function chunksOfPage(
-  { env, meta }: Pick<ReadDeps, 'env' | 'meta'>,
-  manifest: string,
-  page: number,
-  reply: holdfast.v1.ManifestPageReply | null | undefined,
-): LocatedChunk[] {
-  if (reply === null || reply === undefined) return []
-  return locateAll(
-    env.clock,
-    reply,
-    (signal) => meta.call('manifestPage', { manifest, page }, { signal }).catch(changedIfGone),
-    async (ids, signal) => {
-      const request = { manifest, page, stripesOf: [...ids] }
-      return (await meta.call('manifestPage', request, { signal }).catch(changedIfGone)).stripes
-    },
-  )
-}
-
-/** The bytes of the object that a chunk of `length` holds. */
-function lengthIn({ key }: OpenedManifest, length: number): number {
-  return key === undefined ? length : plainLength(length)
-}
-
-/** A chunk of the manifest, and the offset in the object at which it begins. */
-interface ManifestPlace {
-  readonly page: number
-  readonly chunk: number
-  readonly offset: number
-}
-
-/** A place at or shortly before byte `at`. It is the start if the chunk lengths are unknown. */
-async function seek(deps: Reading, opened: OpenedManifest, at: number, signal: AbortSignal): Promise<ManifestPlace> {
-  const { manifest, pages, chunkBytes, first } = opened
-  if (opened.hasParts === true && pages > 1) {
-    const firstPageEnd = first.reduce((end, chunk) => end + lengthIn(opened, chunk.length), 0)
-    if (at < firstPageEnd) return { page: 0, chunk: 0, offset: 0 }
-    return deps.meta.call('seekManifest', { manifest, offset: at }, { signal, trace: deps.trace }).catch(changedIfGone)
-  }
-  const pageBytes = limits.pageChunksMax * lengthIn(opened, chunkBytes)
-  const page = pageBytes === 0 ? 0 : Math.min(pages - 1, Math.floor(at / pageBytes))
-  return { page, chunk: 0, offset: page * pageBytes }
-}
-
-/** Rejects with CHANGED. */
-async function fetchPage(
-  { env, meta, trace }: Reading,
-  manifest: string,
-  page: number,
-  signal: AbortSignal,
-): Promise<readonly LocatedChunk[]> {
-  const reply = await meta.call('manifestPage', { manifest, page }, { signal, trace }).catch(changedIfGone)
-  return chunksOfPage({ env, meta }, manifest, page, reply)
 }
 
 /** A range of a chunk that is still to be read. */
@@ -472,7 +404,7 @@ function onlySlice(opened: OpenedManifest, span: Span): WantedSlice | undefined 
   return undefined
 }
 
-/** Yields the slices of `span` in order. Prefetches the next manifest page if it is needed. */
+/** Yields the slices of `span` in order. */
 async function* slicesOf(
   deps: Reading,
   opened: OpenedManifest,
@@ -480,15 +412,9 @@ async function* slicesOf(
   signal: AbortSignal,
 ): AsyncGenerator<WantedSlice, void, void> {
   if (span.start >= span.end) return
-  const start = await seek(deps, opened, span.start, signal)
-  let { page, offset } = start
-  let chunks = page === 0 ? opened.first : await fetchPage(deps, opened.manifest, page, signal)
-  if (start.chunk > 0) chunks = chunks.slice(start.chunk)
-  for (;;) {
-    const pageEnd = chunks.reduce((at, chunk) => at + lengthIn(opened, chunk.length), offset)
-    const isLast = pageEnd >= span.end || ++page >= opened.pages
-    const next = isLast ? undefined : fetchPage(deps, opened.manifest, page, signal)
-    next?.catch(() => undefined) // thrown where it is awaited
+  for await (const run of chunksOfSpan(deps, opened, span, signal)) {
+    const { chunks } = run
+    let { offset } = run
     const slices: WantedSlice[] = []
     for (const chunk of chunks) {
       const length = lengthIn(opened, chunk.length)
@@ -501,7 +427,5 @@ async function* slicesOf(
     }
     linkMates(slices)
     for (const slice of slices) yield slice
-    if (next === undefined) return
-    chunks = await next
   }
 }

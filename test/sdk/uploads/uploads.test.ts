@@ -5,9 +5,11 @@ import { concatBytes } from '../../../src/base/bytes.ts'
 import { keys } from '../../../src/core/meta/schema/keys.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import type { PartEntry, PutPartOptions, UploadName } from '../../../src/sdk/api/upload-types.ts'
+import { createClient } from '../../../src/sdk/client.ts'
+import type { holdfast } from '../../../src/wire/messages.ts'
 import { content } from '../../support/content.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
-import { chunkBytes, SecureCluster } from '../../storage/access/kit.ts'
+import { chunkBytes, identityOf, SecureCluster } from '../../storage/access/kit.ts'
 import { simulated, streamOf } from '../objects/kit.ts'
 
 /** Stores the bodies as the parts 2, 4, 6 and so on. */
@@ -23,6 +25,45 @@ async function read(store: Store, { bucket, key }: Pick<UploadName, 'bucket' | '
 
 describe('multipart uploads', () => {
   const on = simulated('permissive')
+
+  for (const encryption of [undefined, 'cluster'] as const) {
+    it(
+      `locates only the chunks of a range beyond the first page${encryption ? ', if encrypted' : ''}`,
+      on(async ({ store, bucket, cluster }) => {
+        const bodies = [3, 530 * chunkBytes + 5, chunkBytes, 9, 2 * chunkBytes + 1].map((size, i) => content(i, size))
+        const whole = concatBytes(bodies)
+        const upload = await store.uploads.create(bucket, 'parts', { encryption })
+        await store.uploads.complete(upload, await putParts(store, upload, bodies, { replicas: 1 }))
+        await store.put(bucket, 'plain', whole, { replicas: 1, encryption })
+        const located: number[] = []
+        const env = cluster.process({ tls: true, node: identityOf('meta', 'm1') })
+        const open: typeof env.net.open = (address, method) =>
+          env.net.open(address, {
+            ...method,
+            decodeReply: (bytes) => {
+              const reply = method.decodeReply(bytes)
+              const { manifestPage } = reply as holdfast.v1.MetaReply
+              if (manifestPage) located.push(manifestPage.chunks.length)
+              return reply
+            },
+          })
+        const reader = createClient(
+          { ...env, net: { ...env.net, open } },
+          { meta: cluster.metas.map((one) => one.address) },
+        )
+        for (const key of ['parts', 'plain']) {
+          const object = await reader.get(bucket, key)
+          for (let first = 511 * chunkBytes; first < whole.length; first += chunkBytes / 2 + 1) {
+            const wanted = whole.subarray(first, first + chunkBytes)
+            const got = await object.range(first, first + chunkBytes - 1).bytes()
+            expect(Buffer.compare(got, wanted), `${key} at ${first}`).to.equal(0)
+          }
+        }
+        expect(Math.max(...located)).to.be.within(1, 4)
+        await reader.close()
+      }),
+    )
+  }
 
   it(
     'reads a composite of several pages, with a staged part, whole and by range',

@@ -181,10 +181,14 @@ export async function manifestPage(
   if (number >= manifest.pages) {
     throw new StoreError('INVALID_ARGUMENT', `manifest ${id} has ${manifest.pages} pages: page ${number} is too high`)
   }
-  const page = view.points.page(id, number) ?? (await view.queries.page(id, number))
+  const { pageChunksMax } = limits
+  const count = safeCounter(request.chunkCount, 'chunk_count', pageChunksMax)
+  const from = count === 0 ? 0 : safeCounter(request.firstChunk, 'first_chunk', pageChunksMax - 1)
+  const to = Math.min(pageChunksMax, from + (count || pageChunksMax))
+  const page = view.points.page(id, number)?.slice(from, to) ?? (await view.queries.page(id, number, { from, to }))
   if (page === undefined) throw gone()
   if (request.stripesOf.length > 0) return { stripes: stripesInPage(view, disks, id, page, request.stripesOf) }
-  return toPage(view, disks, page)
+  return { ...(await toPage(view, disks, page)), ...(count > 0 && { isSection: true }) }
 }
 
 /** The caller may read the manifest, and gets capabilities for all members. So no stripe of other data is returned. */

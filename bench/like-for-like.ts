@@ -1,8 +1,8 @@
 /**
  * The headline benchmark, with `holdfast server` and MinIO in the same layout: one process, or three machines with TLS.
  *
- * Usage: npm run bench -- like-for-like [--layout one,three] [--part rest,light,full,idle] [--before CHECKOUT]
- *   [--before-node NODE] [--rounds 3] [--seconds 3] [--warm 20] [--rest 60] [--idle 300]
+ * Usage: npm run bench -- like-for-like [--layout one,three] [--part rest,light,full,idle,links,ranges] [--before CHECKOUT]
+ *   [--before-node NODE] [--rounds 3] [--seconds 3] [--warm 20] [--rest 60] [--idle 300] [--mbit 100,free]
  * bench/README.md describes the method.
  */
 
@@ -34,6 +34,7 @@ const { values } = parseArgs({
     warm: { type: 'string', default: '20' },
     rest: { type: 'string', default: '60' },
     idle: { type: 'string', default: '300' },
+    mbit: { type: 'string', default: '100,free' },
     // Only the benchmark itself passes this: the scratch directory of its run within the namespaces.
     inside: { type: 'string' },
   },
@@ -46,6 +47,7 @@ const plan: Plan = {
   warmSeconds: countOf('--warm', values.warm),
   restSeconds: countOf('--rest', values.rest),
   idleSeconds: countOf('--idle', values.idle),
+  mbits: values.mbit.split(',').map((rate) => (rate === 'free' ? 0 : countOf('--mbit', rate))),
 }
 const builds: Record<string, Build> = { holdfast: { bin: binPath, node: process.execPath } }
 if (values.before !== undefined) {

@@ -47,6 +47,25 @@ export function addHost(): Host {
   return { name, address }
 }
 
+/** The host of an endpoint, such as `10.9.0.2:7480`. */
+function nameAt(endpoint: string): string {
+  return `host${Number(/\.(\d+):/.exec(endpoint)?.[1]) - 1}`
+}
+
+/** Limits the link of the host at `endpoint` in both directions. 0 removes the limit. */
+export function limitLink(endpoint: string, mbit: number): void {
+  const name = nameAt(endpoint)
+  const queue = mbit === 0 ? 'pfifo_fast' : `tbf rate ${mbit}mbit burst 256k latency 50ms`
+  for (const end of [`qdisc replace dev ${name}`, `-n ${name} qdisc replace dev eth0`])
+    execFileSync('tc', `${end} root ${queue}`.split(' '))
+}
+
+export function bytesSentBy(endpoint: string): number {
+  const shown = execFileSync('ip', ['-n', nameAt(endpoint), '-j', '-s', 'link', 'show', 'eth0'], { encoding: 'utf8' })
+  const [link] = JSON.parse(shown) as [{ stats64: { tx: { bytes: number } } }]
+  return link.stats64.tx.bytes
+}
+
 /** The program and arguments that run `command` on `host`, without a process in between. */
 export function on({ name }: Host, command: readonly string[]): [program: string, args: string[]] {
   return ['ip', ['netns', 'exec', name, 'unshare', '--uts', 'sh', '-ec', 'hostname "$0"; exec "$@"', name, ...command]]

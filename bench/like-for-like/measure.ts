@@ -5,9 +5,11 @@ import { mebibytesOf } from '../lib/usage.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { type Cell, type CellFigures, CellRunner } from '../s3/cells.ts'
 import { lightLoad, requestsPerSecond } from './light-load.ts'
+import { onLimitedLinks } from './links.ts'
+import { ofRanges } from './ranges.ts'
 import { cpuOfStore } from './stores.ts'
 
-export const parts = ['rest', 'light', 'full', 'idle'] as const
+export const parts = ['rest', 'light', 'full', 'idle', 'links', 'ranges'] as const
 
 export interface Plan {
   readonly parts: ReadonlySet<(typeof parts)[number]>
@@ -17,6 +19,8 @@ export interface Plan {
   readonly warmSeconds: number
   readonly restSeconds: number
   readonly idleSeconds: number
+  /** The rates of the limited links. 0: no limit. */
+  readonly mbits: readonly number[]
 }
 
 /** One figure for each store. */
@@ -108,7 +112,14 @@ async function underFullLoad(stores: readonly S3Store[], { rounds, seconds, warm
   return [...rows, memoryRow('after full load', stores)]
 }
 
-const measurements = { rest: atRest, light: underLightLoad, full: underFullLoad, idle: afterIdling }
+const measurements = {
+  rest: atRest,
+  light: underLightLoad,
+  full: underFullLoad,
+  idle: afterIdling,
+  links: onLimitedLinks,
+  ranges: ofRanges,
+}
 
 export async function measure(stores: readonly S3Store[], plan: Plan): Promise<Row[]> {
   const rows: Row[] = []

@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { text } from 'node:stream/consumers'
 import type { S3Access } from '../peers/s3-store.ts'
 import { Connection } from './connection.ts'
-import { newPayload, type Payload } from './payload.ts'
+import { newPayload, partOf, type Payload } from './payload.ts'
 import { queryOf, Signer } from './signer.ts'
 
 export const bucketPath = '/bench'
@@ -92,6 +92,26 @@ export class Client {
     }
     await this.connected(inFlight, (connections) => Promise.all(connections.map(putAll)))
     return objects
+  }
+
+  /** A multipart upload with parts of `bytes`. */
+  async putInParts({ path, payload }: StoredObject, bytes: number): Promise<void> {
+    const [uploadId = ''] = elements(await this.call('POST', `${path}?uploads=`), 'UploadId')
+    const parts: string[] = []
+    await this.connected(1, async ([connection]) => {
+      for (let offset = 0; offset < payload.bytes; offset += bytes) {
+        const partNumber = String(parts.length + 1)
+        const head = await connection!.put(
+          `${path}?${queryOf({ partNumber, uploadId })}`,
+          partOf(payload, offset, bytes),
+        )
+        parts.push(
+          `<Part><PartNumber>${partNumber}</PartNumber><ETag>${/\netag: *(.*)/i.exec(head)?.[1]}</ETag></Part>`,
+        )
+      }
+    })
+    const list = `<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`
+    await this.call('POST', `${path}?${queryOf({ uploadId })}`, list)
   }
 
   /** Reads the objects, which checks their content. */

@@ -5,7 +5,7 @@
 
 import { connect, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { hasAt, type Payload, piecesOf } from './payload.ts'
+import { hasAt, partOf, type Payload, piecesOf } from './payload.ts'
 import type { Signer } from './signer.ts'
 
 const readBuffer = Buffer.allocUnsafe(1 << 20)
@@ -69,6 +69,16 @@ export class Connection {
     return this.#request('GET', target, '', expected)
   }
 
+  /** Gets `bytes` from `offset` of the object whose content is `whole`. */
+  getRange(target: string, whole: Payload, offset: number, bytes: number): Promise<string> {
+    return this.#request(
+      'GET',
+      target,
+      `range: bytes=${offset}-${offset + bytes - 1}\r\n`,
+      partOf(whole, offset, bytes),
+    )
+  }
+
   close(): void {
     this.#fail('the client closed the connection')
   }
@@ -100,7 +110,8 @@ export class Connection {
       exchange.head = text.slice(0, end)
       exchange.received = 0
       const length = Number(/\r\ncontent-length: *(\d+)/i.exec(exchange.head)?.[1])
-      if (!text.startsWith('HTTP/1.1 200')) return this.#fail(`the answer is ${text}`)
+      if (!text.startsWith('HTTP/1.1 200') && !text.startsWith('HTTP/1.1 206'))
+        return this.#fail(`the answer is ${text}`)
       if (length !== exchange.expected.bytes) return this.#fail(`the length is wrong: ${exchange.head}`)
     }
     if (!hasAt(exchange.expected, exchange.received, body)) {

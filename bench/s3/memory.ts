@@ -6,10 +6,9 @@ import { table } from '../../src/cli/format.ts'
 import { nowMs, pause, say } from '../lib/figures.ts'
 import { peakMebibytes } from '../lib/processes.ts'
 import { smallRequests } from './cells.ts'
-import { bucketPath, Client, elements, newObject, type StoredObject } from './client.ts'
+import { bucketPath, Client, newObject, type StoredObject } from './client.ts'
 import { startGateway, startUp } from './holdfast.ts'
 import { partOf } from './payload.ts'
-import { queryOf } from './signer.ts'
 
 const connectionCount = 1000
 const targetMebibytes = 400
@@ -33,19 +32,11 @@ export interface MemoryPlan {
 type Case = (client: Client, plan: MemoryPlan) => Promise<string>
 
 /** A multipart upload of the fewest parts that S3 allows, but at least two if the object is large enough. */
-async function upload(client: Client, { path, payload }: StoredObject): Promise<void> {
-  const bytes = Math.max(partBytes.min, Math.min(partBytes.max, Math.ceil(payload.bytes / 2)))
-  const [uploadId = ''] = elements(await client.call('POST', `${path}?uploads=`), 'UploadId')
-  const parts: string[] = []
-  await client.connected(1, async ([connection]) => {
-    for (let offset = 0; offset < payload.bytes; offset += bytes) {
-      const partNumber = String(parts.length + 1)
-      const head = await connection!.put(`${path}?${queryOf({ partNumber, uploadId })}`, partOf(payload, offset, bytes))
-      parts.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${/\netag: *(.*)/i.exec(head)?.[1]}</ETag></Part>`)
-    }
-  })
-  const list = `<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`
-  await client.call('POST', `${path}?${queryOf({ uploadId })}`, list)
+function upload(client: Client, object: StoredObject): Promise<void> {
+  return client.putInParts(
+    object,
+    Math.max(partBytes.min, Math.min(partBytes.max, Math.ceil(object.payload.bytes / 2))),
+  )
 }
 
 const largeObject: Case = async (client, { objectBytes }) => {

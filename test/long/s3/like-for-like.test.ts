@@ -20,8 +20,8 @@ async function bench(...args: string[]) {
   }
   rmSync(path)
   expect(stores).to.deep.equal(['holdfast', 'minio'])
-  // An idle store can use less CPU time than the kernel counts.
-  for (const { name, values } of rows.filter((row) => !row.name.endsWith('of a core'))) {
+  // An idle store can use less CPU time than the kernel counts, and the page cache can serve all reads.
+  for (const { name, values } of rows.filter((row) => !/of a core$|read for each$/.test(row.name))) {
     expect(
       values.filter((value) => value > 0),
       name,
@@ -37,10 +37,14 @@ requires('minio', 'openssl', { namespaces: hasNamespaces() }).describe('bench li
       '10 a second, get ms',
       'put-4m-8, a second',
       'after 1 idle s, first put ms',
+      'range-4k beyond 2 GiB, CPU ms',
     ])
   })
 
-  it('reaches three machines of each store over TLS', async () => {
-    expect(await bench('--layout', 'three', '--part', 'idle')).to.include('after 1 idle s, get ms')
+  it('reaches three machines of each store over TLS, also on limited links', async () => {
+    expect(await bench('--layout', 'three', '--part', 'idle,links', '--mbit', '400')).to.include.members([
+      'after 1 idle s, get ms',
+      'put-8m-10, 400 Mbit/s, bytes sent for each',
+    ])
   })
 })

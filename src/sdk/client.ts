@@ -19,6 +19,7 @@ import { FollowerReadClient } from './meta/follower-reads.ts'
 import { reportOwnTasks } from './tasks/admin.ts'
 import { BufferPool } from './write/body.ts'
 import { ByteBudget } from './call/byte-budget.ts'
+import type { Target } from './transport/target.ts'
 import { ChunkStreams } from './transport/chunk-streams.ts'
 import { createChunks } from './chunks.ts'
 import { contentTag } from './write/content-tag.ts'
@@ -49,7 +50,7 @@ import { PutLimiter } from './write/put-limiter.ts'
 import { Scope, sleep, within } from './call/scope.ts'
 import { Traces } from './call/trace.ts'
 import type { Store } from './api/types.ts'
-import { stragglerMs, WritePolicy } from './write/write-policy.ts'
+import { stragglerMs, WritePolicy } from './write/replicas/write-policy.ts'
 import type { VolumeTuning } from './volumes/engine/tuning.ts'
 import { FreeingCommits } from './volumes/freeing-commits.ts'
 import type { ObjectPort } from './volumes/object-port.ts'
@@ -137,16 +138,23 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const meta = routeCalls({ leader, once, reads })
   const openStreams = (): ChunkStreams => new ChunkStreams(env, new Set(options.meta.map(hostOf)), options.zone, wan)
   const streams = openStreams()
-  const relay = wan && { clock: env.clock, uploads: openStreams(), pulls: streams, suspects: new Set<number>() }
+  // A client connects on demand, so most never use these.
+  const second = openStreams()
+  const relaying = { clock: env.clock, suspects: new Set<number>() }
+  const relay = wan && { ...relaying, uploads: second, pulls: streams }
   const writes = new WritePolicy(env)
   const placements = new Placements(env, meta, writes, retryMs)
   const leases = new Leases(env, meta, placements.space)
+  let machine: string | undefined
+  const isLocal = (target: Target): boolean =>
+    placements.domains.machineOf(target) === (machine ??= options.process?.().machine ?? '')
   const backgroundWork = new Set<Promise<void>>()
   const shared = { env, meta, streams, retryMs }
   const upload = {
     ...shared,
     streams: relay?.uploads ?? streams,
     relay,
+    busyLink: { ...relaying, uploads: streams, pulls: second, isLocal },
     version: new ClusterVersion(meta),
     gathering: gatheringOf(options),
     leases,
@@ -182,7 +190,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
       [leases, freeing, download.claims, download.reports].flatMap((part) => part?.close(releaseMs) ?? []),
     )
     await once?.close(Math.max(releaseMs / 2, releaseMs - (env.clock.monotonicMs() - closedMs)))
-    for (const part of [placements, writes, upload.turns, streams, relay?.uploads, reads, leader]) part?.close()
+    for (const part of [placements, writes, upload.turns, streams, second, reads, leader]) part?.close()
     await env.net.close()
   }
 

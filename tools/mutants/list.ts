@@ -374,7 +374,7 @@ const metadata: readonly Mutant[] = [
   ),
   mutant(
     'a put does not wait for a second machine',
-    'sdk/write/chunk-write.js',
+    'sdk/write/replicas/chunk-write.js',
     { by: 'test', file: 'test/sdk/write/machines.test.js' },
     ['this.#counted(copies).count >= this.needed', 'true'],
   ),

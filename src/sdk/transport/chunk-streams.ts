@@ -1,33 +1,21 @@
 /**
  * One long-lived Chunks stream per storage node, multiplexing puts and gets. A stream that is idle for a minute is
  * closed and reopened on demand, because nodes limit their streams and most clients are mostly idle.
- *
- * Puts are queued (send-queue.ts). Gets are never paused: callers request only bytes that they have budget for, so a
- * slow reader does not block the stream.
- *
- * Invariants: every operation settles once, by its reply, its signal or the end of the stream. A busy stream without
- * activity for `stallMs` fails with TIMEOUT. Moving bytes count as activity, because a chunk may take longer than that
- * on a slow link. Only the lane protocol reports received bytes; over gRPC a slow link is assumed.
  */
 
-import { allowanceMs } from '../../base/delay/observed-delay.ts'
-import { IdleTimer } from '../../base/async/idle-timer.ts'
 import { emptyBytes } from '../../base/bytes.ts'
-import { ChurnMap } from '../../base/churn-map.ts'
-import { hasHostName } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
-import type { Duplex } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { storageMethods } from '../../wire/methods.ts'
 import { preferHosts } from './addresses.ts'
 import { type Capabilities, needsRenewal, renewalDelayMs } from './capabilities.ts'
 import { TimeoutQueue } from '../call/timeout-queue.ts'
-import { answerMs, type PutAnnounced, SendQueue } from './send-queue.ts'
+import { NodeLink, type Operation } from './node-link.ts'
 import { ReadPolicy } from './read-policy.ts'
-import { errorOfFailure } from '../call/remote-errors.ts'
+import type { PutAnnounced } from './send-queue.ts'
 import type { Target } from './target.ts'
+import { largePutBytes, noTransfer, type Transfer } from './transfers.ts'
 import type { Trace } from '../call/trace.ts'
 import { PacedReads } from '../wan/paced-reads.ts'
 import type { WanLink } from '../wan/wan-link.ts'
@@ -79,211 +67,13 @@ export interface PutReceiver {
   notPulled?(): void
 }
 
-const stallMs = 3_000
+export interface RunningPut {
+  cancel(): void
+  /** Its bytes are on their way, or have only just arrived. */
+  readonly isMoving: boolean
+}
+
 const idleMs = 60_000
-/** An unused link is not used again if its last requests have had no reply for this long. TCP may be in a long backoff. */
-const unansweredMs = 1_500
-/**
- * Assumed minimum link rate when the node does not report received bytes. It delays detecting a hung node, at most
- * until the connection's keepalive fires. Slow replicas are replaced much sooner (write/write-policy.ts).
- */
-const linkBytesPerMs = 128
-/** Between sites, a false timeout sends whole chunks again. A node aborts a stalled put after 10 s. */
-const wanLimits = { stallMs: 8_000, linkBytesPerMs: 8 }
-
-interface Operation {
-  onReply(reply: holdfast.v1.ChunkReply): void
-  fail(error: StoreError): void
-}
-
-type ChunkStream = Duplex<holdfast.v1.ChunkRequest.$Properties, holdfast.v1.ChunkReply>
-
-/** The stream to one address. */
-class NodeLink {
-  readonly address: string
-  readonly #stream: ChunkStream
-  readonly #operations = new ChurnMap<number, Operation>()
-  readonly #puts: SendQueue
-  #nextRequest = 1
-  #closed: StoreError | undefined
-  readonly #silence: IdleTimer
-  #receivedBytes = 0
-  /** Sent bytes that should have arrived, as of the last poll. */
-  #arrivedBytes = 0
-  #polledMs = 0
-  readonly #clock: Env['clock']
-  readonly #idle: TimeoutQueue<NodeLink>
-  readonly #limits: typeof wanLimits
-  #hasServed = false
-  #isRetired = false
-  /** When the first request after the last reply began. */
-  #askedMs: number | undefined
-  answered = false
-
-  /** `idle` watches the link while it has no operations. */
-  constructor(env: Env, address: string, idle: TimeoutQueue<NodeLink>, wan: WanLink | undefined) {
-    this.#limits = wan === undefined ? { stallMs, linkBytesPerMs } : wanLimits
-    this.address = address
-    this.#clock = env.clock
-    this.#idle = idle
-    this.#puts = new SendQueue(
-      env.clock,
-      (message) => this.#stream.send(message),
-      () => this.#stream.traffic().sentBytes ?? 0,
-      (request) => this.#late(request),
-      wan?.sent,
-    )
-    this.#silence = new IdleTimer(env.clock, {
-      timeoutMs: this.#limits.stallMs,
-      pauseMs: 1_000,
-      pollMs: 500,
-      allowsDelay: true,
-      poll: () => this.#moves(),
-      isWaiting: () => this.#operations.size > 0,
-      onIdle: () => this.#silent(),
-    })
-    this.#stream = env.net.open(address, storageMethods.chunks)
-    this.#stream.onMessage((reply) => this.#onReply(reply))
-    this.#stream.onDrain(() => {
-      this.#silence.touch()
-      this.#puts.drained()
-    })
-    this.#stream.onEnd(() => this.#stream.end())
-    this.#stream.onClose((error) => {
-      this.#fail(
-        error ?? new StoreError('UNAVAILABLE', `storage node at ${address} closed the stream: another replica is used`),
-      )
-    })
-  }
-
-  get takesOperations(): boolean {
-    return this.#closed === undefined && !this.#isRetired
-  }
-
-  closeIfStale(): void {
-    if (this.#operations.size > 0 || this.#askedMs === undefined) return
-    if (this.#clock.monotonicMs() - this.#askedMs >= unansweredMs + allowanceMs(this.#clock)) this.#silent()
-  }
-
-  /** Total bytes received, including partial messages if the transport reports them. */
-  get receivedBytes(): number {
-    return this.#stream.traffic().receivedBytes
-  }
-
-  #onReply(reply: holdfast.v1.ChunkReply): void {
-    this.answered = true
-    this.#askedMs = undefined
-    this.#silence.touch()
-    if (!reply.failure) this.#hasServed = true
-    // An outdated DNS answer may have led to another node. The next stream looks the name up again.
-    else if (reply.failure.code === 'NOT_FOUND' && !this.#hasServed) this.#isRetired = hasHostName(this.address)
-    const operation = this.#operations.get(reply.request)
-    if (operation === undefined) return // cancelled or timed out
-    if (reply.pullProgress) this.#puts.progressed(reply.request)
-    if (reply.putDone) this.#arrivedBytes = Math.max(this.#arrivedBytes, this.#puts.endOf(reply.request))
-    try {
-      if (reply.failure !== null && reply.failure !== undefined) operation.fail(errorOfFailure(reply.failure))
-      else operation.onReply(reply)
-    } catch (error) {
-      this.#stream.send({ request: reply.request, cancel: {} })
-      operation.fail(asStoreError(error, `read from ${this.address}`))
-    }
-  }
-
-  #fail(error: StoreError): void {
-    if (this.#closed !== undefined) return
-    this.#closed = error
-    this.#silence.cancel()
-    this.#puts.close()
-    for (const operation of this.#operations.values()) operation.fail(error)
-  }
-
-  /** True when any bytes arrived since the last poll, or sent bytes may still be in transit. */
-  #moves(): boolean {
-    const { receivedBytes, sentBytes = 0, takenBytes } = this.#stream.traffic()
-    const nowMs = this.#clock.monotonicMs()
-    const assumedBytes = Math.min(
-      sentBytes,
-      this.#arrivedBytes + this.#limits.linkBytesPerMs * (nowMs - this.#polledMs),
-    )
-    const arrivedBytes = takenBytes ?? assumedBytes
-    this.#puts.taken(arrivedBytes)
-    const moves = receivedBytes !== this.#receivedBytes || arrivedBytes > this.#arrivedBytes
-    this.#receivedBytes = receivedBytes
-    this.#arrivedBytes = arrivedBytes
-    this.#polledMs = nowMs
-    return moves || (takenBytes === undefined && this.#puts.isPaced)
-  }
-
-  #silent(): void {
-    const error = new StoreError(
-      'TIMEOUT',
-      `storage node at ${this.address} is silent for ${this.#limits.stallMs} ms: trying another node`,
-    )
-    this.#fail(error)
-    this.#stream.destroy(error)
-  }
-
-  #begin(operation: Operation): number {
-    if (this.#operations.size === 0) {
-      this.#idle.forget(this)
-      this.#silence.start()
-      this.#polledMs = this.#clock.monotonicMs()
-    }
-    this.#askedMs ??= this.#clock.monotonicMs()
-    const request = this.#nextRequest++
-    this.#operations.set(request, operation)
-    return request
-  }
-
-  /** Times out an unanswered put. The node may still be answering others, for example if one disk hangs. */
-  #late(request: number): void {
-    const operation = this.#operations.get(request)
-    const late = `storage node at ${this.address} did not answer a put for ${answerMs} ms: trying another node`
-    this.#stream.send({ request, cancel: {} })
-    operation?.fail(new StoreError('TIMEOUT', late))
-  }
-
-  /** Queues a put and returns its request id. */
-  put(begin: PutAnnounced, bytes: Uint8Array, operation: Operation): number {
-    const request = this.#begin(operation)
-    this.#puts.push(request, begin, bytes)
-    return request
-  }
-
-  /** Records that the node accepts small chunks inline in PutBegin. */
-  joinPuts(): void {
-    this.#puts.joins = true
-  }
-
-  /** Sends a get and returns its request id. Gets are small and frequent, so they have no promise or timer. */
-  get(fields: holdfast.v1.Get.$Properties, operation: Operation): number {
-    const request = this.#begin(operation)
-    this.#stream.send({ request, get: fields })
-    return request
-  }
-
-  settle(request: number): void {
-    if (!this.#operations.delete(request)) return
-    this.#puts.over(request)
-    if (this.#operations.size > 0) return
-    this.#idle.watch(this)
-    if (this.#isRetired) this.close()
-  }
-
-  /** Cancels an operation, on the node too. */
-  cancel(request: number): void {
-    if (!this.#operations.has(request)) return
-    this.settle(request)
-    if (this.#closed === undefined) this.#stream.send({ request, cancel: {} })
-  }
-
-  close(): void {
-    const error = new StoreError('CANCELLED', `the stream to ${this.address} was closed by the caller`)
-    this.#fail(error)
-    this.#stream.destroy(error)
-  }
-}
 
 /** One operation. It tries the node's addresses until one is reachable. */
 abstract class NodeOperation implements Operation {
@@ -382,7 +172,8 @@ class GetOperation extends NodeOperation {
   }
 }
 
-class PutOperation extends NodeOperation {
+class PutOperation extends NodeOperation implements RunningPut {
+  readonly #wantsProgress: boolean
   readonly #clock: Env['clock']
   readonly #target: Target
   readonly #fields: PutFields
@@ -392,14 +183,21 @@ class PutOperation extends NodeOperation {
   #serial = 0
   #renewals = 0
   #delay: Timer | undefined
+  #transfer: Transfer = noTransfer
 
   constructor(streams: ChunkStreams, target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver) {
     super(streams, target, receiver)
     this.#clock = streams.clock
+    // Between sites, nothing is sent twice anyway.
+    this.#wantsProgress = (fields.pull?.length ?? bytes.length) >= largePutBytes && streams.pacedReads === undefined
     this.#target = target
     this.#fields = fields
     this.#bytes = bytes
     this.#receiver = receiver
+  }
+
+  get isMoving(): boolean {
+    return this.#transfer.untilMs > this.#clock.monotonicMs()
   }
 
   /** Starts the put. A node that joined after the lease's last renewal needs a capability first. */
@@ -412,6 +210,12 @@ class PutOperation extends NodeOperation {
   }
 
   protected send(link: NodeLink): number {
+    const request = link.put(this.#announcement(), this.#bytes, this)
+    this.#transfer = link.transfers.add(request, this.#fields.pull ? 'pull' : this.#wantsProgress ? 'large' : 'small')
+    return request
+  }
+
+  #announcement(): PutAnnounced {
     // Field by field: an object built from a spread plus more fields takes V8 eight times as long to encode.
     const { id, lease, blockSums, root, trace, capabilities, pull, freesSpace = false } = this.#fields
     const { number, context } = trace
@@ -430,8 +234,9 @@ class PutOperation extends NodeOperation {
       traceContext: context,
       capability,
       freesSpace,
+      wantsProgress: this.#wantsProgress,
     }
-    if (pull === undefined) return link.put(begin, this.#bytes, this)
+    if (pull === undefined) return begin
     const from = pull.source
     const source = {
       node: from.node,
@@ -439,7 +244,7 @@ class PutOperation extends NodeOperation {
       length: pull.length,
       capability: capabilities?.of(from.node) ?? emptyBytes,
     }
-    return link.put({ ...begin, source }, this.#bytes, this)
+    return { ...begin, source }
   }
 
   override fail(error: StoreError): void {
@@ -513,6 +318,12 @@ export class ChunkStreams {
     )
   }
 
+  /** True while large puts wait for a link that works. */
+  get isQueued(): boolean {
+    for (const { transfers } of this.#links.values()) if (transfers.isQueued) return true
+    return false
+  }
+
   /** The node's current address; empty when it has none. */
   addressOf(target: Target): string {
     const { addresses } = target
@@ -542,7 +353,7 @@ export class ChunkStreams {
   }
 
   /** Stores one chunk on one disk. The bytes must not change until the put ends. */
-  put(target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver): { cancel(): void } {
+  put(target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver): RunningPut {
     return new PutOperation(this, target, fields, bytes, receiver).begin()
   }
 

@@ -25,7 +25,7 @@ export type PutAnnounced = Required<
     'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root' | 'trace' | 'traceContext' | 'capability'
   >
 > &
-  Pick<holdfast.v1.PutBegin.$Properties, 'source' | 'freesSpace'>
+  Pick<holdfast.v1.PutBegin.$Properties, 'source' | 'freesSpace' | 'wantsProgress'>
 
 interface Sending {
   readonly request: number

@@ -5,12 +5,12 @@
  * A target gets the bytes from the client only if it can pull them from no node. That covers a first node that fails,
  * nodes that cannot reach each other, and nodes of release 0.3.
  *
- * Invariant: a chunk's bytes are on their way to at most one target at a time.
+ * Invariant: until `release`, a chunk's bytes are on their way to at most one relayed target at a time.
  */
 
 import { emptyBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
-import type { ChunkStreams, PutFields, PutReceiver } from '../transport/chunk-streams.ts'
+import type { ChunkStreams, PutFields, PutReceiver, RunningPut } from '../transport/chunk-streams.ts'
 import type { Target } from '../transport/target.ts'
 
 export interface RelayDeps {
@@ -35,17 +35,28 @@ interface RelayedPut {
   /** Index of the next source to try. */
   source: number
   needsBytes: boolean
-  running: { cancel(): void } | undefined
+  running: RunningPut | undefined
 }
 
 export class ChunkRelay {
   readonly #deps: RelayDeps
   readonly #puts = new Set<RelayedPut>()
   readonly #sources: Target[] = []
+  readonly #only: ReadonlySet<number> | undefined
   #start: Timer | undefined
+  #isReleased = false
 
-  constructor(deps: RelayDeps) {
+  /** `only`: the disks that are relayed, if not all. The others get the bytes at once. */
+  constructor(deps: RelayDeps, only?: ReadonlySet<number>) {
     this.#deps = deps
+    this.#only = only
+  }
+
+  /** Sends the bytes to the targets that wait for this one, because it is slow. */
+  release({ disk }: Target): void {
+    if (this.#only?.has(disk) !== true) return
+    this.#isReleased = true
+    this.#advance()
   }
 
   /** True while a healthy target receives the bytes, or soon may because a pull has failed. Abandoning it as a straggler would waste them. */
@@ -54,11 +65,15 @@ export class ChunkRelay {
   }
 
   /** Like `ChunkStreams.put`. All puts must be of one chunk. */
-  put(target: Target, fields: PutFields, bytes: Uint8Array, receiver: RelayReceiver): { cancel(): void } {
+  put(target: Target, fields: PutFields, bytes: Uint8Array, receiver: RelayReceiver): RunningPut {
+    if (this.#only?.has(target.disk) === false) return this.#deps.uploads.put(target, fields, bytes, receiver)
     const put: RelayedPut = { target, fields, bytes, receiver, source: 0, needsBytes: false, running: undefined }
     this.#puts.add(put)
     this.#advanceSoon()
     return {
+      get isMoving() {
+        return put.running?.isMoving ?? true
+      },
       cancel: () => {
         put.running?.cancel()
         this.#remove(put)
@@ -82,6 +97,7 @@ export class ChunkRelay {
     for (const put of this.#puts) {
       if (put.running !== undefined) continue
       if (put.source < this.#sources.length) this.#send(put, this.#sources[put.source++])
+      else if (this.#isReleased) this.#send(put, undefined)
       else waiting.push(put)
     }
     // A running put or pull may yield a source.

@@ -4,7 +4,7 @@
  */
 
 import { asStoreError, type StoreError } from '../../model/errors.ts'
-import type { ChunkWrite } from './chunk-write.ts'
+import type { ChunkWrite } from './replicas/chunk-write.ts'
 import { type RecopyDeps, replaceLostCopies } from './recopy.ts'
 import { Scope, sleep, throwIfAborted, withSignal } from '../call/scope.ts'
 

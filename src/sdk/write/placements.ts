@@ -18,8 +18,8 @@ import { Scope, sleep, withSignal } from '../call/scope.ts'
 import { SpaceWaits } from '../call/space-waits.ts'
 import { UploadOrder } from '../body/upload-order.ts'
 import type { Target } from '../transport/target.ts'
-import { WriteDomains } from './write-domains.ts'
-import type { WritePolicy } from './write-policy.ts'
+import { WriteDomains } from './replicas/write-domains.ts'
+import type { WritePolicy } from './replicas/write-policy.ts'
 
 const batchChunksMin = 32
 /** The most that a leader places in one call. */

@@ -18,13 +18,13 @@ import type { holdfast } from '../../wire/messages.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
 import { readChunk, type ReadDeps } from '../read/chunk-read.ts'
 import type { ChunkStreams, PutFields } from '../transport/chunk-streams.ts'
-import type { Ack, ChunkWrite } from './chunk-write.ts'
+import type { Ack, ChunkWrite } from './replicas/chunk-write.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { Placements } from './placements.ts'
 import type { LocatedChunk } from '../read/read-failures.ts'
 import { abortReason, sleep, throwIfAborted } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
-import type { WritePolicy } from './write-policy.ts'
+import type { WritePolicy } from './replicas/write-policy.ts'
 
 export interface RecopyDeps {
   readonly env: Env

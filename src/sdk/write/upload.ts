@@ -25,7 +25,7 @@ import type { StripeCutter } from '../body/stripe-cutter.ts'
 import type { OrderedUpload } from '../body/upload-order.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
-import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
+import { ChunkWrite, neededAcks, type WriteDeps } from './replicas/chunk-write.ts'
 import { isFencedWrite, retryFenced, type Stored, storedBy } from './fenced.ts'
 import type { Leases, LeaseUse } from './leases.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -35,7 +35,7 @@ import { Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import { type ChunkRef, restoreStaged } from './staged-copies.ts'
 import type { Trace } from '../call/trace.ts'
 import type { Body } from '../api/types.ts'
-import { stragglerMs } from './write-policy.ts'
+import { stragglerMs } from './replicas/write-policy.ts'
 
 /** Maximum attempts for a replayable body whose lease or disks were fenced. */
 const putTries = 3

@@ -26,10 +26,12 @@ import { PullStreams } from './pull-streams.ts'
 
 /** Each pull has a connection to itself. */
 const pullsPerSource = 16
-const progressMs = 1_000
+/** Within a site, a client asks for the shorter interval, because its commit waits for a pull that goes on. */
+const progressMs = { usual: 1_000, wanted: 200 }
 
 interface PullPlan extends PutPlan {
   readonly trace: number
+  readonly progressMs: number
   readonly wanted: WantedChunk
   readonly source: { readonly node: NodeId; readonly disk: number; readonly capability: Uint8Array }
 }
@@ -53,6 +55,7 @@ export function planPull(disks: Disks, begin: holdfast.v1.PutBegin, source: hold
     request: { ...request, root },
     withSums: true,
     trace: begin.trace,
+    progressMs: begin.wantsProgress ? progressMs.wanted : progressMs.usual,
     wanted: { chunk: id, length, root },
     source: { node, disk: safeCounter(source.disk, 'disk'), capability },
   }
@@ -76,12 +79,12 @@ export class PulledPuts {
   }
 
   /**
-   * Rejects with this node's own failures. `onProgress` is called every second until the bytes are here. Each wait
+   * Rejects with this node's own failures. `onProgress` is called at intervals until the bytes are here. Each wait
    * before then has a timeout on this node.
    */
   async run(plan: PullPlan, signal: AbortSignal, onProgress: () => void): Promise<PullResult> {
     const report = (): Timer =>
-      this.#env.clock.after(progressMs, () => {
+      this.#env.clock.after(plan.progressMs, () => {
         timer = report()
         onProgress()
       })

@@ -50,6 +50,7 @@ const stallMs = 60_000
 /** An admitted put is aborted after this long without data, because others need its arena memory. */
 const putStallMs = 10_000
 const watchMs = 5000
+const reportMs = 50
 /** Memory overhead of a buffered frame. Counted because frames may be tiny or empty. */
 const frameCostBytes = 256
 
@@ -304,6 +305,7 @@ class ChunkStream {
       span,
       abort,
       progressMs: this.#progressMs,
+      reportedMs: message.wantsProgress ? Number.NEGATIVE_INFINITY : undefined,
       received: 0,
       writer,
       early: [],
@@ -321,6 +323,7 @@ class ChunkStream {
     else this.#awaitArena(request, put, abort.signal)
     this.#flow()
     if (message.data.length > 0) this.#putData(request, message.data)
+    else this.#report(request, put)
   }
 
   #pull(request: number, message: holdfast.v1.PutBegin, source: holdfast.v1.PutSource, span: Span | undefined): void {
@@ -421,7 +424,16 @@ class ChunkStream {
       this.#finish(request, error)
       return
     }
+    this.#report(request, put)
     this.#maybeCommit(request, put)
+  }
+
+  #report(request: number, put: Put): void {
+    if (put.reportedMs === undefined || !this.#writable) return
+    const isComplete = put.received === put.plan.request.length
+    if (!isComplete && this.#progressMs - put.reportedMs < reportMs) return
+    put.reportedMs = isComplete ? undefined : this.#progressMs
+    this.#send({ request, putProgress: { isComplete } })
   }
 
   #early(put: Put, bytes: Uint8Array): void {

@@ -24,6 +24,8 @@ export interface Put {
   readonly abort: AbortController | undefined
   /** When the put last received data or was admitted. */
   progressMs: number
+  /** When the client last got PutProgress. Undefined if it wants none. */
+  reportedMs: number | undefined
   received: number
   writer: ChunkWriter | undefined
   /** Frames that came before admission, in order. */

@@ -5,7 +5,7 @@ import { expect } from 'chai'
 import type { Env } from '../../../src/ports/env.ts'
 import type { MetaCaller } from '../../../src/sdk/meta/calls.ts'
 import { Placements } from '../../../src/sdk/write/placements.ts'
-import { WritePolicy } from '../../../src/sdk/write/write-policy.ts'
+import { WritePolicy } from '../../../src/sdk/write/replicas/write-policy.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
 /** The leader places chunks on `disksAt` of three disks, and says that the others will have room. */

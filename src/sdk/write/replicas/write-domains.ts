@@ -1,10 +1,10 @@
 /** The cluster's machines and replica limit as the leader last reported them. The state is one entry for each node ever reported. */
 
-import { countReplicas } from '../../core/placement/write-concern.ts'
-import type { CountedReplicas, MemberCounts } from '../../model/disks/counted-replicas.ts'
-import type { holdfast } from '../../wire/messages.ts'
-import type { Target } from '../transport/target.ts'
-import { limitedCopies, noReplicaLimit } from '../../model/disks/replica-limit.ts'
+import { countReplicas } from '../../../core/placement/write-concern.ts'
+import type { CountedReplicas, MemberCounts } from '../../../model/disks/counted-replicas.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Target } from '../../transport/target.ts'
+import { limitedCopies, noReplicaLimit } from '../../../model/disks/replica-limit.ts'
 
 export class WriteDomains {
   /** An older leader reports nothing and gives a node one replica at most, so every disk counts. */
@@ -16,6 +16,10 @@ export class WriteDomains {
     this.#members = { machine: reported?.machines ?? 0, node: reported?.nodes ?? 0 }
     this.#replicaLimit = reported?.replicaLimit ?? noReplicaLimit
     for (const { node, machine } of reported?.locations ?? []) this.#machineOf.set(node, machine)
+  }
+
+  machineOf({ node }: Target): string | undefined {
+    return this.#machineOf.get(node)
   }
 
   /** The replicas that a new chunk gets if this many are requested. */

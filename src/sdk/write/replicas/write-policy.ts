@@ -9,12 +9,12 @@
  * Invariant: the state is a few numbers per disk ever written to.
  */
 
-import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
-import type { Clock } from '../../ports/clock.ts'
-import type { Env } from '../../ports/env.ts'
-import { HedgeBudget, SlowThreshold } from '../transport/hedging.ts'
-import { TimeoutQueue } from '../call/timeout-queue.ts'
-import { RetryPolicy } from '../call/retry.ts'
+import { allowanceMs, observedDelayMs } from '../../../base/delay/observed-delay.ts'
+import type { Clock } from '../../../ports/clock.ts'
+import type { Env } from '../../../ports/env.ts'
+import { HedgeBudget, SlowThreshold } from '../../transport/hedging.ts'
+import { TimeoutQueue } from '../../call/timeout-queue.ts'
+import { RetryPolicy } from '../../call/retry.ts'
 
 /** Time that stragglers get after the concern is met. */
 export const stragglerMs = 2_000
@@ -132,8 +132,8 @@ export class WritePolicy {
     this.#straggling.forget(write)
   }
 
-  /** Records an acknowledgement that took `tookMs`. */
-  stored(write: WatchedWrite, disk: number, tookMs: number): void {
+  /** Records an acknowledgement that took `tookMs`. `isPrompt`: it came soon after the bytes, however long those took. */
+  stored(write: WatchedWrite, disk: number, tookMs: number, isPrompt: boolean): void {
     const { time } = this.#kind(write)
     time.observe(tookMs)
     this.#retries.succeeded()
@@ -144,7 +144,7 @@ export class WritePolicy {
     const seen = this.#seen(disk)
     seen.heardMs = nowMs
     seen.isUnresponsive = false
-    if (seen.avoidUntilMs === 0 || tookMs > slowThresholdOf(time)) return
+    if (seen.avoidUntilMs === 0 || (!isPrompt && tookMs > slowThresholdOf(time))) return
     seen.avoidUntilMs = 0
     seen.avoidMs = 0
   }

@@ -3,7 +3,8 @@
  *
  * A failed or slow target is replaced by another disk, and the first replicas to finish count. Once the write concern
  * is met, the remaining writes (stragglers) get two more seconds. They are then abandoned and listed as `copying` in
- * the commit, for meta to finish (docs/RULES.md, rule 10).
+ * the commit, for meta to finish (docs/RULES.md, rule 10). A replica whose bytes are still moving is neither replaced nor
+ * abandoned, because that would send them again over a link that is full.
  *
  * Replicas on one machine or node count as one while another has none (core/placement/write-concern.ts).
  *
@@ -14,31 +15,30 @@
  * nothing references the chunk's bytes, except a stream that may still be reading them (`tainted`).
  */
 
-import { shortLived } from '../../base/async/short-lived.ts'
-import { onAbort } from '../../base/async/on-abort.ts'
-import { emptyBytes, equalBytes } from '../../base/bytes.ts'
-import { type CountedReplicas, showCounted } from '../../model/disks/counted-replicas.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
-import { limits, majority } from '../../model/limits.ts'
-import type { WriteConcern } from '../../model/states.ts'
-import type { Env } from '../../ports/env.ts'
-import type { holdfast } from '../../wire/messages.ts'
-import { type Capabilities, isUntrusted } from '../transport/capabilities.ts'
-import type { ChunkStreams, PutFields } from '../transport/chunk-streams.ts'
-import { countZones, type Placements, shortageWaitMs } from './placements.ts'
-import { abortReason, sleep } from '../call/scope.ts'
-import type { Target } from '../transport/target.ts'
-import type { Trace } from '../call/trace.ts'
-import { ChunkRelay, type RelayDeps } from '../wan/relay.ts'
+import { shortLived } from '../../../base/async/short-lived.ts'
+import { onAbort } from '../../../base/async/on-abort.ts'
+import { emptyBytes, equalBytes } from '../../../base/bytes.ts'
+import type { CountedReplicas } from '../../../model/disks/counted-replicas.ts'
+import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { limits, majority } from '../../../model/limits.ts'
+import type { WriteConcern } from '../../../model/states.ts'
+import type { Env } from '../../../ports/env.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import { type Capabilities, isUntrusted } from '../../transport/capabilities.ts'
+import { type BusyLink, relayOver } from './busy-link.ts'
+import type { ChunkStreams, PutFields, RunningPut } from '../../transport/chunk-streams.ts'
+import { fewZones, isMisaddressed, noPlacement } from './no-placement.ts'
+import { countZones, type Placements, shortageWaitMs } from '../placements.ts'
+import { abortReason, sleep } from '../../call/scope.ts'
+import type { Target } from '../../transport/target.ts'
+import type { Trace } from '../../call/trace.ts'
+import { ChunkRelay, type RelayDeps } from '../../wan/relay.ts'
 import type { WatchedWrite, WritePolicy } from './write-policy.ts'
 
 /** How long a write with concern `all` searches for a replacement disk when no node is expected back. */
 const writeAllTimeoutMs = 5_000
 /** Attempts on an overloaded target before it is replaced. */
 const overloadTries = 6
-/** Retry delay for an overloaded node that suggests none. */
-const busyMs = 1_000
-const fewZones = 'store a chunk: its replicas are in fewer zones than --min-zones requires: bring nodes back'
 
 export interface WriteDeps {
   readonly env: Env
@@ -47,6 +47,7 @@ export interface WriteDeps {
   readonly writes: WritePolicy
   /** Set if the cluster may be at another site. One target then gets the bytes, and the others pull them. */
   readonly relay?: RelayDeps | undefined
+  readonly busyLink?: BusyLink | undefined
   /** The chunks may use the headroom of full disks. */
   readonly freesSpace?: boolean
   /** How long a write looks for targets before it fails. */
@@ -86,17 +87,15 @@ interface PendingReplica {
   tries: number
   /** A replacement was requested. This replica still counts if it finishes first. */
   isSlow: boolean
+  put?: RunningPut
   cancel: () => void
 }
+
+const isMoving = ({ put }: PendingReplica): boolean => put?.isMoving === true
 
 export function neededAcks(concern: WriteConcern, copies: number): number {
   if (concern === 'all') return copies
   return concern === 'quorum' ? majority(copies) : 1
-}
-
-/** True when another node answered the put, or when it failed at an address that the leader also finds wrong. */
-function isMisaddressed({ addressProblem = '' }: Target, { code }: StoreError): boolean {
-  return code === 'NOT_FOUND' || (addressProblem !== '' && code !== 'NO_SPACE' && code !== 'OVERLOADED')
 }
 
 export class ChunkWrite implements WatchedWrite {
@@ -146,7 +145,9 @@ export class ChunkWrite implements WatchedWrite {
   constructor(deps: WriteDeps, chunk: ChunkToWrite, options: ChunkWriteOptions) {
     const { targets, signal } = options
     this.#deps = deps
-    this.#relay = deps.relay && new ChunkRelay(deps.relay)
+    // A pull cannot use the headroom of a full disk.
+    const busyLink = deps.freesSpace ? undefined : deps.busyLink
+    this.#relay = deps.relay ? new ChunkRelay(deps.relay) : relayOver(busyLink, targets, chunk.bytes.length)
     const { id, lease, bytes, root, blockSums, trace, capabilities } = chunk
     this.fields = { id, lease, blockSums, root, trace, capabilities, freesSpace: deps.freesSpace }
     this.#bytes = bytes
@@ -220,13 +221,13 @@ export class ChunkWrite implements WatchedWrite {
     if (this.#acks.some(({ target }) => target.zone !== zone)) return false
     if (this.#searches > 0) return true
     return [...this.#open.values()].some(
-      ({ target, askedMs }) => target.zone !== zone && !writes.isUnresponsive(target.disk, askedMs),
+      (copy) => copy.target.zone !== zone && (isMoving(copy) || !writes.isUnresponsive(copy.target.disk, copy.askedMs)),
     )
   }
 
   #checkMet(): void {
     if (this.#isMet || !this.suffices(this.#acks) || this.#awaitsSecondZone()) return
-    if (this.#relay?.isUploading === true) return
+    if (this.#deps.relay && this.#relay?.isUploading === true) return
     const { space } = this.#deps.placements
     // Writers that outran the slowest disk's reclamation would leave ever more chunks to repair.
     const awaitsSpace = this.#waitedMs !== undefined && this.#open.size + this.#searches > 0
@@ -239,7 +240,9 @@ export class ChunkWrite implements WatchedWrite {
 
   /** True if an outstanding replica is on a disk that still answers. */
   get expectsAcks(): boolean {
-    return [...this.#open.values()].some(({ target, askedMs }) => !this.#deps.writes.isSilent(target.disk, askedMs))
+    return [...this.#open.values()].some(
+      (copy) => isMoving(copy) || !this.#deps.writes.isSilent(copy.target.disk, copy.askedMs),
+    )
   }
 
   get acks(): readonly Ack[] {
@@ -290,6 +293,8 @@ export class ChunkWrite implements WatchedWrite {
       failed: (error) => this.#onFailed(copy, error),
       notRenewed: (error) => this.#onNotRenewed(copy, error),
     })
+    // Between sites, `ChunkRelay.isUploading` decides which stragglers are kept.
+    if (this.#deps.relay === undefined) copy.put = put
     copy.cancel = shortLived(() => put.cancel())
   }
 
@@ -307,7 +312,7 @@ export class ChunkWrite implements WatchedWrite {
       return
     }
     const { env, writes } = this.#deps
-    writes.stored(this, target.disk, env.clock.monotonicMs() - askedMs)
+    writes.stored(this, target.disk, env.clock.monotonicMs() - askedMs, isMoving(copy))
     this.#acknowledge(target, done)
     this.#checkDone()
   }
@@ -404,23 +409,28 @@ export class ChunkWrite implements WatchedWrite {
     if (this.#over) return
     // The write lacks only a second zone. The leader may know by now that it is down.
     if (!this.#isMet && this.suffices(this.#acks)) this.#deps.placements.refreshZones(copies)
-    if (this.#isMet && keepStragglers?.() === false) {
-      this.abandonStragglers()
-      return
+    // Without room among the stragglers, a moving one keeps its share of the budget, which slows the writer.
+    const moves = this.#moves
+    if (this.#isMet && keepStragglers?.() === false && !moves) return this.abandonStragglers()
+    const mayReplace = this.#deps.relay === undefined && !this.#isNamed && (this.#acks.length > 0 || this.#copies === 1)
+    for (const copy of this.#open.values()) {
+      if (copy.isSlow || isMoving(copy)) continue
+      this.#relay?.release(copy.target)
+      if (!mayReplace || !this.#deps.writes.mayReplace(this, copy.target.disk, copy.askedMs)) continue
+      copy.isSlow = true
+      this.#replace(copy.target, undefined)
     }
-    if (this.#relay === undefined && !this.#isNamed && (this.#acks.length > 0 || this.#copies === 1)) {
-      for (const copy of this.#open.values()) {
-        if (copy.isSlow || !this.#deps.writes.mayReplace(this, copy.target.disk, copy.askedMs)) continue
-        copy.isSlow = true
-        this.#replace(copy.target, undefined)
-      }
-    }
-    if (!this.#isMet) this.#deps.writes.watchOn(this)
+    if (!this.#isMet || moves) this.#deps.writes.watchOn(this)
+  }
+
+  get #moves(): boolean {
+    return [...this.#open.values()].some(isMoving)
   }
 
   /** Once the concern is met, cancels the unacknowledged writes and avoids their disks for a while. */
   abandonStragglers(): void {
     if (!this.#isMet) return
+    if (this.#moves) return this.#deps.writes.straggles(this)
     for (const disk of this.#open.keys()) this.#deps.writes.avoid(disk)
     this.#settle()
   }
@@ -455,7 +465,7 @@ export class ChunkWrite implements WatchedWrite {
     this.#firstFailureMs ??= env.clock.monotonicMs()
     if (reason?.code === 'NO_SPACE') this.#refusedMs ??= env.clock.monotonicMs()
     // A rate-limited write may have run for minutes before its first failure.
-    const sinceMs = concern === 'all' || this.#relay !== undefined ? this.#firstFailureMs : this.#startMs
+    const sinceMs = concern === 'all' || this.#deps.relay !== undefined ? this.#firstFailureMs : this.#startMs
     for (let round = 1; !this.#over && this.#lacking > 0; round++) {
       const have = [...this.#acks.map((ack) => ack.target.disk), ...this.#open.keys()].sort((a, b) => a - b)
       // Round 2 allows disks that failed earlier. Later rounds also allow this one, whose node may have restarted.
@@ -480,7 +490,12 @@ export class ChunkWrite implements WatchedWrite {
       const timeoutMs = Math.min(isFull ? shortageWaitMs : searchMs, retryMs)
       const isHopeless = away === 0 && this.#mayRecover.size === 0 && this.#open.size === 0
       if (isHopeless || env.clock.monotonicMs() - (this.#waitedMs ?? this.#refusedMs ?? sinceMs) >= timeoutMs)
-        throw this.#noPlacement(target, reason)
+        throw noPlacement(this.#deps, target, reason, {
+          concern,
+          copies: this.#copies,
+          needed: this.needed,
+          counted: this.#counted(this.#acks),
+        })
       await sleep(env.clock, 100 + env.entropy.unit() * 200 * (isFull ? 1 : Math.min(round, 20)), signal)
       if (round >= 2) this.#failed.clear()
     }
@@ -505,45 +520,5 @@ export class ChunkWrite implements WatchedWrite {
     if (added.some(({ target }) => target.node === other.node)) return true
     const expected = this.#expected
     return this.#counted([...expected, { target: other }]).count === this.#counted(expected).count
-  }
-
-  #noPlacement(failed: Target, reason: StoreError): StoreError {
-    const { concern } = this.#options
-    const address = this.#deps.streams.addressOf(failed)
-    if (isUntrusted(reason) && !isMisaddressed(failed, reason)) return reason
-    if (isMisaddressed(failed, reason)) {
-      const problem = failed.addressProblem || `the node that answers at ${address} has no disk ${failed.disk}`
-      const message = `store a chunk: ${failed.node} cannot be reached at ${address} (${problem}): correct its --advertise`
-      return new StoreError('NO_PLACEMENT', message, { cause: reason })
-    }
-    const counted = this.#counted(this.#acks)
-    if (counted.count >= this.needed && reason.code !== 'NO_SPACE' && reason.code !== 'OVERLOADED') {
-      return new StoreError('NO_PLACEMENT', `${fewZones} (${failed.node}: ${reason.message})`, { cause: reason })
-    }
-    const found =
-      counted.unit === 'machine'
-        ? `stored on ${showCounted(counted)} and no other machine`
-        : `${counted.count} stored and no disk`
-    const stored = `store a chunk with ${this.#copies} copies, write ${concern}: ${found} `
-    if (reason.code === 'NO_SPACE') {
-      return new StoreError('NO_SPACE', `${stored}with room is left: ${this.#deps.placements.roomAdvice}`, {
-        cause: reason,
-      })
-    }
-    if (reason.code === 'OVERLOADED') {
-      const { retryAfterMs = busyMs } = reason.details
-      return new StoreError(
-        'OVERLOADED',
-        `${stored}can take more now (${failed.node} is overloaded): retry later, or run fewer puts at once`,
-        { cause: reason, details: { retryAfterMs } },
-      )
-    }
-    const fewer = concern === 'all' ? 'write with quorum, ask for fewer copies' : 'ask for fewer copies'
-    const advice = reason.details.isLocal === true ? '' : `: ${fewer} or bring nodes back`
-    return new StoreError(
-      'NO_PLACEMENT',
-      `${stored}is left to replace ${failed.node} (${reason.code} at ${address}: ${reason.message})${advice}`,
-      { cause: reason },
-    )
   }
 }

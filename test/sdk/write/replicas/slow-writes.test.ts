@@ -2,14 +2,14 @@
 
 import { randomBytes } from 'node:crypto'
 import { expect } from 'chai'
-import { StoreError } from '../../../src/model/errors.ts'
-import { limits } from '../../../src/model/limits.ts'
-import { createClient } from '../../../src/sdk/client.ts'
-import type { Store } from '../../../src/sdk/api/types.ts'
-import { createFakeCluster, type FakeCluster } from '../fakes/cluster.ts'
-import type { FakeStorage } from '../fakes/storage.ts'
-import { failureOf } from '../../support/outcomes.ts'
-import { turn, turns } from '../../support/turns.ts'
+import { StoreError } from '../../../../src/model/errors.ts'
+import { limits } from '../../../../src/model/limits.ts'
+import { createClient } from '../../../../src/sdk/client.ts'
+import type { Store } from '../../../../src/sdk/api/types.ts'
+import { createFakeCluster, type FakeCluster } from '../../fakes/cluster.ts'
+import type { FakeStorage } from '../../fakes/storage.ts'
+import { failureOf } from '../../../support/outcomes.ts'
+import { turn, turns } from '../../../support/turns.ts'
 
 /** Speed relative to real time. */
 const speed = 10

@@ -124,6 +124,12 @@ function batchCalls(env: Env, meta: MetaCaller, store: () => Store): Pick<Store,
   }
 }
 
+/** Tells whether a target is on the client's machine. Only a service knows its machine. */
+function localityOf(options: ClientOptions, { domains }: Placements): (target: Target) => boolean {
+  let machine: string | undefined
+  return (target) => domains.machineOf(target) === (machine ??= options.process?.().machine ?? '')
+}
+
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
 export function createClient(ports: Env, options: ClientOptions, tuning?: Partial<VolumeTuning>): Store {
   checkAddresses(options.meta)
@@ -137,24 +143,20 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined
   const meta = routeCalls({ leader, once, reads })
   const openStreams = (): ChunkStreams => new ChunkStreams(env, new Set(options.meta.map(hostOf)), options.zone, wan)
-  const streams = openStreams()
-  // A client connects on demand, so most never use these.
-  const second = openStreams()
+  // A client connects on demand, so most never use the second.
+  const [streams, second] = [openStreams(), openStreams()]
   const relaying = { clock: env.clock, suspects: new Set<number>() }
   const relay = wan && { ...relaying, uploads: second, pulls: streams }
   const writes = new WritePolicy(env)
   const placements = new Placements(env, meta, writes, retryMs)
   const leases = new Leases(env, meta, placements.space)
-  let machine: string | undefined
-  const isLocal = (target: Target): boolean =>
-    placements.domains.machineOf(target) === (machine ??= options.process?.().machine ?? '')
   const backgroundWork = new Set<Promise<void>>()
   const shared = { env, meta, streams, retryMs }
   const upload = {
     ...shared,
     streams: relay?.uploads ?? streams,
     relay,
-    busyLink: { ...relaying, uploads: streams, pulls: second, isLocal },
+    busyLink: { ...relaying, uploads: streams, pulls: second, isLocal: localityOf(options, placements) },
     version: new ClusterVersion(meta),
     gathering: gatheringOf(options),
     leases,

@@ -71,7 +71,7 @@ import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model
 import type { KvEntry, KvRange, KvSnapshot } from '../../ports/kv.ts'
 import { bucketsWithFeed, createFeedPoints, type FeedPoints } from '../feed/queries.ts'
 import { createJobQueries, type JobQueries } from '../jobs/queries.ts'
-import { compositePage, type PageSection, wholePage } from '../uploads/composite.ts'
+import { pageOf, type PageSection, wholePage } from '../uploads/composite.ts'
 import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
 import { objectRange, scanOf } from './scan.ts'
@@ -292,9 +292,7 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...createUsageQueries(current),
     ...createJobQueries(current),
     ...createStripeQueries(current),
-    page: async (manifest, page, section = wholePage) =>
-      (await single.page(manifest, page))?.slice(section.from, section.to) ??
-      compositePage(uploads, single.page, manifest, page, section),
+    page: (manifest, page, section = wholePage) => pageOf(uploads, single.page, manifest, page, section),
   }
 }
 

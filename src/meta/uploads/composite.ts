@@ -87,14 +87,16 @@ export async function chunkStart(
   return start
 }
 
-/** Chunks `from` to `to` of a page. It reads only the parts that hold them. */
-export async function compositePage(
+/** A section of a page of any manifest. Of a composite, it reads only the parts that hold the section. */
+export async function pageOf(
   tables: Tables,
   storedPage: StoredPage,
   id: string,
   page: number,
   section: PageSection,
 ): Promise<readonly PageChunk[] | undefined> {
+  const stored = await storedPage(id, page)
+  if (stored !== undefined) return stored.slice(section.from, section.to)
   const { pageChunksMax } = limits
   const [first, end] = [page * pageChunksMax + section.from, page * pageChunksMax + section.to]
   const parts = await partsWithin(tables, id, 'chunks', first, end)

@@ -1,6 +1,7 @@
 /** One request and its answer on a server of http-web.ts. An event is dropped if the reader's buffer is full. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Duplex } from 'node:stream'
 import { merged } from '../../base/merged.ts'
@@ -167,12 +168,15 @@ export class Exchange implements RawWebRequest {
   }
 
   /** Never rejects. `isLast` tells whether the connection should close after the answer. */
-  async run(handler: (exchange: Exchange) => Promise<WebAnswer | WebStream>, isLast: () => boolean): Promise<void> {
+  async run(
+    handler: (exchange: Exchange) => Promise<WebAnswer | WebStream>,
+    isLast: (socket: Socket) => boolean,
+  ): Promise<void> {
     const response = this.#response
     if (this.request.socket.destroyed) return
     try {
       const answer = await handler(this)
-      if (isLast()) this.closeAfterAnswer()
+      if (isLast(this.request.socket)) this.closeAfterAnswer()
       if (!this.signal.aborted) await this.#send(answer)
     } catch {
       // The peer is gone, a download failed, or the handler has a bug; it normally returns errors as responses.

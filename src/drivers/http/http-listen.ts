@@ -1,10 +1,16 @@
 /** Shared HTTP server setup. Limits connections and request time, and drops connections that do not speak HTTP. */
 
 import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Server as Listener, Socket } from 'node:net'
 import { StoreError } from '../../model/errors.ts'
 
 const requestMsDefault = 10_000
+
+/** A port that another process has opened, and the connections that were accepted so far. */
+export interface InheritedPort {
+  readonly listener: Listener
+  readonly connections: readonly Socket[]
+}
 
 export interface HttpUse {
   /** Used in error messages. */
@@ -14,6 +20,8 @@ export interface HttpUse {
   readonly connectionsMax: number
   /** Time in which a request must arrive completely. */
   readonly requestMs?: number
+  /** Replaces the host and the port. */
+  readonly inherited?: InheritedPort | undefined
   /** Creates the server, for a caller that needs TLS or other options. */
   readonly create?: (options: ServerOptions, onRequest: RequestListener) => Server
 }
@@ -28,7 +36,7 @@ export interface HttpServer {
 export async function listenHttp(
   host: string,
   port: number,
-  { purpose, whenTaken, connectionsMax, requestMs = requestMsDefault, create = createServer }: HttpUse,
+  { purpose, whenTaken, connectionsMax, requestMs = requestMsDefault, create = createServer, inherited }: HttpUse,
   onRequest: RequestListener,
 ): Promise<HttpServer> {
   // Node enforces both timeouts only when it checks its connections, by default every 30 s. Each check wakes the process.
@@ -46,8 +54,10 @@ export async function listenHttp(
       const message = `listen on ${host}:${port} for ${purpose}: ${why}`
       reject(new StoreError(taken ? 'PORT_IN_USE' : 'USAGE', message, { cause: error }))
     })
-    server.listen(port, host, resolve)
+    if (inherited === undefined) server.listen(port, host, resolve)
+    else server.listen(inherited.listener, resolve)
   })
+  for (const socket of inherited?.connections ?? []) if (!socket.destroyed) server.emit('connection', socket)
   server.removeAllListeners('error')
   // After listening only accept errors (no file descriptors left) come here; the next connection may work again.
   server.on('error', () => undefined)

@@ -13,10 +13,20 @@ const quietMs = 1000
 export class Shedding {
   readonly #sockets = new Set<Socket>()
   #seen = new WeakMap<Socket, { readonly bytes: number; readonly sinceMs: number }>()
+  #ending = new WeakSet<Socket>()
   #untilMs = 0
 
   get isActive(): boolean {
     return this.#untilMs > 0 && performance.now() < this.#untilMs
+  }
+
+  /** True if the connection should end after this answer. */
+  ends(socket: Socket): boolean {
+    return this.isActive || this.#ending.has(socket)
+  }
+
+  endCurrent(): void {
+    this.#ending = new WeakSet(this.#sockets)
   }
 
   /** `socket` carries HTTP, so it is the TLS socket if there is one. */

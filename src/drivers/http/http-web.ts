@@ -28,7 +28,7 @@ export interface WebCertificate {
   readonly key: string
 }
 
-export interface WebOptions {
+export interface WebOptions extends Pick<HttpUse, 'inherited'> {
   /** Serves HTTPS. Called for each new connection, which uses the returned certificate. It must be a valid pair. */
   readonly certificate?: (() => WebCertificate) | undefined
   /** Another certificate for the name that a client asks for. */
@@ -43,6 +43,8 @@ export interface WebServer extends HttpServer {
   endKeepAlive(): void
   /** The same for one second. Repeated calls also close the connections that stay idle. */
   shed(): void
+  /** Each connection that is open now ends after its next answer, so that its client may reach another worker. */
+  rebalance(): void
   /** Accepts no more connections, and closes each one when it is idle, or after `graceMs`. */
   drain(graceMs: number): Promise<void>
 }
@@ -104,7 +106,7 @@ async function listen(
   host: string,
   port: number,
   handler: (exchange: Exchange) => Promise<WebAnswer | WebStream>,
-  { certificate, contextFor, times = timesDefault }: WebOptions,
+  { certificate, contextFor, times = timesDefault, inherited }: WebOptions,
   audience: Audience,
 ): Promise<WebServer> {
   // Node binds an empty host to all interfaces, so --listen "$UNSET" would expose the server.
@@ -119,7 +121,7 @@ async function listen(
   let isDraining = false
   const reusesSignals = audience.reusesSignals === true
   const shedding = new Shedding()
-  const isLast = (): boolean => isDraining || shedding.isActive
+  const isLast = (socket: Socket): boolean => isDraining || shedding.ends(socket)
   const serving =
     (awaitsContinue: boolean): RequestListener =>
     (request, response) => {
@@ -145,7 +147,7 @@ async function listen(
     audience.prepare?.(server, onRequest)
     return server.on('request', onRequest).on('checkContinue', serving(true))
   }
-  const listening = await listenHttp(host, port, { ...audience, create }, serving(false))
+  const listening = await listenHttp(host, port, { ...audience, create, inherited }, serving(false))
   const destroyAll = (): void => sockets.forEach((socket) => socket.destroy())
   return {
     port: listening.port,
@@ -159,6 +161,7 @@ async function listen(
       isDraining = true
     },
     shed: () => shedding.renew(),
+    rebalance: () => shedding.endCurrent(),
     drain: async (graceMs) => {
       isDraining = true
       const check = setInterval(() => server.closeIdleConnections(), drainCheckMs)

@@ -3,6 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { checkedSecurity } from '../../config/client-security.ts'
+import { inheritPort } from '../supervisor/held-port.ts'
 import type { HttpServer } from '../../drivers/http/http-listen.ts'
 import { listenWeb, type WebOptions } from '../../drivers/http/http-web.ts'
 import type { ClientSecurity } from '../../drivers/tls/types.ts'
@@ -149,8 +150,13 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
     liveDrills: isOpen ? undefined : liveDrillsOn(cluster),
   })
   try {
+    const inherited = await inheritPort()
     const server = await listenFirst(ports, (port) =>
-      listenWeb(host, port, (request) => app.answer(request), { certificate, contextFor: address.contextFor }),
+      listenWeb(host, port, (request) => app.answer(request), {
+        certificate,
+        contextFor: address.contextFor,
+        inherited,
+      }),
     )
     return {
       url: `${originOf(certificate !== undefined, host, server.port)}/`,

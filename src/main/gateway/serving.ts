@@ -3,7 +3,7 @@
 import { copiesNeeded } from '../../core/meta/objects/acks.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import { shedSignal } from '../../drivers/http/http-shed.ts'
-import { listenRawWeb, type WebOptions } from '../../drivers/http/http-web.ts'
+import { listenRawWeb, type WebOptions, type WebServer } from '../../drivers/http/http-web.ts'
 import { createDigests } from '../../drivers/digests/digests.ts'
 import { HashThreads } from '../../drivers/digests/hash-threads.ts'
 import { createBatchedLog } from '../../drivers/telemetry/log-json.ts'
@@ -56,6 +56,8 @@ export interface Serving {
   stop(): Promise<void>
 }
 
+export type OwnServing = Serving & Pick<WebServer, 'connections' | 'rebalance'>
+
 /** What tests and workers replace. */
 export type ServingOverrides = Partial<
   Pick<S3ServerParts, 'operations' | 'silenceMs' | 'accessLog' | 'log' | 'limits'>
@@ -88,7 +90,7 @@ async function listen(
   fields: LogFields,
   overrides: ServingOverrides,
   cleanups: Cleanups,
-): Promise<Omit<Serving, 'stop'>> {
+): Promise<Omit<OwnServing, 'stop'>> {
   const { connection, region, zone, write } = settings
   const published = followPublic(settings.serverDir)
   const { env, certificate, contextFor, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
@@ -170,7 +172,8 @@ async function listen(
     watch.stop().catch(() => undefined)
     server.endKeepAlive()
   }
-  return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, check, metrics, retire }
+  const { port, connections, rebalance } = server
+  return { port, ready: (waitMs) => watch.start(waitMs), notReady, check, metrics, retire, connections, rebalance }
 }
 
 /** `fields` go into every log line. Throws PORT_IN_USE or USAGE. */
@@ -178,7 +181,7 @@ export async function startServing(
   settings: ServingSettings,
   fields: LogFields,
   overrides: ServingOverrides = {},
-): Promise<Serving> {
+): Promise<OwnServing> {
   const cleanups = new Cleanups()
   const stop = (): Promise<void> => cleanups.run()
   try {

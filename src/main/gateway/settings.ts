@@ -32,6 +32,7 @@ export interface GatewayFlags extends ServiceFlags {
   readonly zone?: string
   readonly write: string
   readonly workers: string
+  readonly initialWorkers?: string
   readonly accessLog: string
   readonly drain: string
   readonly drainDelay: string
@@ -64,6 +65,7 @@ export interface ServingSettings extends Pick<ServiceSettings, 'connection' | 't
 
 export interface GatewaySettings extends ServingSettings, ServiceSettings {
   readonly workers: number
+  readonly initialWorkers: number
   /** How long the port stays open after a stop signal. */
   readonly drainDelayMs: number
   /** True if it serves plain HTTP beyond loopback. */
@@ -132,6 +134,10 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     drainMs: parseTime(flags.drain, '--drain'),
     drainDelayMs: isZero(flags.drainDelay) ? 0 : parseTime(flags.drainDelay, '--drain-delay'),
     workers,
+    initialWorkers: Math.min(
+      workers,
+      numberOf('initial-workers', flags.initialWorkers ?? flags.workers, 1, gatewayWorkersMax),
+    ),
     hasPortPair: flags.adminPort === undefined,
     ...withFallback(
       serviceSettings(

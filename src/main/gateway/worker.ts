@@ -4,7 +4,8 @@ import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { asStoreError } from '../../model/errors.ts'
-import { type Serving, startServing } from './serving.ts'
+import { type OwnServing, startServing } from './serving.ts'
+import type { WorkerLoad } from './worker-count.ts'
 import type { WorkerMessage, WorkerRequest } from './workers.ts'
 
 const stateMs = 500
@@ -12,11 +13,20 @@ const stateMs = 500
 const parentSilenceMs = 2500
 const clock = createNodeClock()
 const limits = new RequestLimits(clock, (admitted) => send({ kind: 'admitted', admitted }))
-let serving: Serving | undefined
+let serving: OwnServing | undefined
 let scrape: Promise<string> | undefined
 let endScrape: ((text: string) => void) | undefined
 let sentState: { readonly notReady: string | undefined } | undefined
 let parentHeardMs = performance.now()
+let lastUse = performance.eventLoopUtilization()
+
+/** Since the last call. */
+function measureLoad(): WorkerLoad {
+  const before = lastUse
+  lastUse = performance.eventLoopUtilization()
+  const { utilization } = performance.eventLoopUtilization(lastUse, before)
+  return { utilization, connections: serving?.connections() ?? 0 }
+}
 
 function isSupervised(): boolean {
   return performance.now() - parentHeardMs < parentSilenceMs + allowanceMs(clock)
@@ -64,7 +74,9 @@ async function obey(request: WorkerRequest): Promise<unknown> {
       return limits.charge(request.admitted)
     case 'pulse':
       if (request.wasChecked) serving?.check()
-      return undefined
+      return measureLoad()
+    case 'rebalance':
+      return serving?.rebalance()
     case 'retire':
       return serving?.retire()
     case 'stop':

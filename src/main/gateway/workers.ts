@@ -1,5 +1,6 @@
 /**
  * Serves one port with several processes. This process hands connections to them in turn, and replaces one that dies or hangs.
+ * Workers that start with the load stay until the gateway stops.
  * A worker stops when its channel to this process closes, so none outlives it.
  */
 
@@ -12,7 +13,8 @@ import type { Admitted } from '../../gateway/access/request-limits.ts'
 import { type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Serving } from './serving.ts'
-import type { ServingSettings } from './settings.ts'
+import type { GatewaySettings, ServingSettings } from './settings.ts'
+import { WorkerCount, type WorkerLoad } from './worker-count.ts'
 
 /** Passed from one worker to all others, so that they share the request limits. */
 interface AdmittedNotice {
@@ -26,7 +28,7 @@ export type WorkerRequest =
   | { readonly kind: 'ready'; readonly waitMs: number | undefined }
   | { readonly kind: 'scraped'; readonly text: string }
   | { readonly kind: 'pulse'; readonly wasChecked: boolean }
-  | { readonly kind: 'metrics' | 'retire' | 'stop' }
+  | { readonly kind: 'metrics' | 'rebalance' | 'retire' | 'stop' }
 
 export type WorkerMessage =
   | AdmittedNotice
@@ -58,6 +60,8 @@ class WorkerProcess {
   /** Since its last message. Undefined until it serves, because loading its code blocks it. */
   #silentPulses: number | undefined
   notReady: string | undefined = 'the gateway is starting'
+  /** From its last pulse. Undefined if it has not answered that. */
+  load: WorkerLoad | undefined = { utilization: 0, connections: 0 }
   /** Resolves to the exit code or signal. */
   readonly exited: Promise<string>
 
@@ -111,7 +115,10 @@ class WorkerProcess {
 
   /** Kills a worker that has been silent for more than `pulsesMax` pulses, and then returns false. */
   pulse(wasChecked: boolean, pulsesMax: number): boolean {
-    this.ask({ kind: 'pulse', wasChecked }, pulseMs).catch(() => undefined)
+    this.ask({ kind: 'pulse', wasChecked }, pulseMs).then(
+      (load) => void (this.load = load as WorkerLoad),
+      () => void (this.load = undefined),
+    )
     if (this.#isGone || this.#silentPulses === undefined || ++this.#silentPulses <= pulsesMax) return true
     this.#silentPulses = undefined
     this.#worker.process.kill('SIGKILL')
@@ -133,7 +140,7 @@ class WorkerProcess {
 }
 
 /** Throws as `startServing` does. */
-export async function startWorkers(settings: ServingSettings, count: number, log: Log): Promise<Serving> {
+export async function startWorkers(settings: GatewaySettings, log: Log): Promise<Serving> {
   cluster.setupPrimary({ exec: fileURLToPath(new URL('worker-program.js', import.meta.url)), args: [] })
   const relay = (notice: AdmittedNotice, from: WorkerProcess): void => {
     for (const worker of workers) if (worker !== from) worker.tell(notice)
@@ -142,9 +149,12 @@ export async function startWorkers(settings: ServingSettings, count: number, log
     const texts = workers.map((worker) => worker.ask({ kind: 'metrics' }, metricsMs).then(String, () => ''))
     return mergeMetrics(await Promise.all(texts), 'worker')
   }
-  const workers = Array.from({ length: count }, () => new WorkerProcess(relay, metrics))
+  const workers = Array.from({ length: settings.initialWorkers }, () => new WorkerProcess(relay, metrics))
   let isStopping = false
   let wasChecked = false
+  /** False until the workers that were started last are ready. */
+  let mayGrow = false
+  const count = new WorkerCount(settings.workers)
   const clock = createNodeClock()
   const pulses = setInterval(() => {
     const pulsesMax = silentPulsesMax + allowanceMs(clock) / pulseMs
@@ -153,6 +163,8 @@ export async function startWorkers(settings: ServingSettings, count: number, log
         log.warn('a worker of the s3 gateway hangs and is killed', { worker: at + 1 })
     }
     wasChecked = false
+    const missing = mayGrow && !isStopping ? count.missing(workers.map(({ load }) => load)) : 0
+    if (missing > 0) grow(missing).catch(() => undefined)
   }, pulseMs)
   const stop = async (): Promise<void> => {
     isStopping = true
@@ -161,6 +173,25 @@ export async function startWorkers(settings: ServingSettings, count: number, log
   }
   const listen = (worker: WorkerProcess, at: number): Promise<unknown> =>
     worker.ask({ kind: 'listen', settings, worker: at + 1 })
+  const startLater = (worker: WorkerProcess, at: number): Promise<unknown> =>
+    listen(worker, at)
+      .then(() => worker.ask({ kind: 'ready', waitMs: undefined }))
+      .catch(() => worker.stop(restartMs))
+  const grow = async (missing: number): Promise<void> => {
+    mayGrow = false
+    const earlier = [...workers]
+    log.info('the s3 gateway starts more workers', { workers: earlier.length + missing })
+    const add = async (at: number): Promise<void> => {
+      const worker = new WorkerProcess(relay, metrics)
+      workers[at] = worker
+      await startLater(worker, at)
+      keepRunning(worker, at).catch(() => undefined)
+    }
+    await Promise.all(Array.from({ length: missing }, (_, at) => add(earlier.length + at)))
+    // Clients keep their connections, so the new workers would get none.
+    for (const worker of earlier) worker.ask({ kind: 'rebalance' }, pulseMs).catch(() => undefined)
+    mayGrow = true
+  }
   const keepRunning = async (first: WorkerProcess, at: number): Promise<void> => {
     for (let worker = first; ; ) {
       const how = await worker.exited
@@ -169,9 +200,7 @@ export async function startWorkers(settings: ServingSettings, count: number, log
       if (isStopping) return
       const next = new WorkerProcess(relay, metrics)
       workers[at] = worker = next
-      await listen(next, at)
-        .then(() => next.ask({ kind: 'ready', waitMs: undefined }))
-        .catch(() => next.stop(restartMs))
+      await startLater(next, at)
     }
   }
   const [port] = await Promise.all(workers.map(listen)).catch(async (error: unknown) => {
@@ -187,6 +216,7 @@ export async function startWorkers(settings: ServingSettings, count: number, log
     ready: async (waitMs) => {
       await Promise.all(workers.map((worker) => worker.ask({ kind: 'ready', waitMs })))
       workers.forEach((worker, at) => void keepRunning(worker, at).catch(() => undefined))
+      mayGrow = true
     },
     notReady,
     check: () => {

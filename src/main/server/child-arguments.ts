@@ -5,6 +5,7 @@ import { environmentName, s3EndpointVariable } from '../../config/environment.ts
 import type { NodeRole } from '../../model/access/security.ts'
 import { addressOf, isLoopbackHost } from '../../model/address.ts'
 import { type Assignment, memberAddresses, storagePortOffset } from '../../model/enrollment/machines.ts'
+import type { Count } from '../../server/start/process-counts.ts'
 import { type NodeFiles, nodeFiles } from '../certs/directory.ts'
 import { securityFiles } from '../local/security-files.ts'
 import { type Addresses, isWildcard } from './addresses.ts'
@@ -121,7 +122,7 @@ export function gatewayArguments(
   assignment: Assignment,
   id: string,
   disks: readonly string[] = [],
-  workers = 1,
+  workers: Omit<Count, 'reason'> = { count: 1 },
 ): string[] {
   const { settings, addresses } = layout
   const flags = words('s3', {
@@ -131,7 +132,8 @@ export function gatewayArguments(
     machine: assignment.name,
     zone: assignment.zone,
     'local-disk': disks.join(',') || undefined,
-    workers,
+    workers: workers.count,
+    'initial-workers': workers.isLimit ? 1 : undefined,
     // The supervisor kills a child after ten seconds, and Docker the whole container.
     drain: '5s',
     config: settings.s3Config,

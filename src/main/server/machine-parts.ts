@@ -12,6 +12,7 @@ import type { Alerter } from '../../server/alerts/alerter.ts'
 import { MachineFaults } from '../../server/drills/machine-faults.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import type { DisksEnv } from '../../server/start/inspect-disks.ts'
+import type { Count } from '../../server/start/process-counts.ts'
 import { Machine } from '../../server/start/machine.ts'
 import type { Client, Processes, Reports, Services } from '../../server/start/ports.ts'
 import { MachineDisks } from '../../server/disks/machine-disks.ts'
@@ -71,7 +72,7 @@ export interface MachineStart extends MachineContext {
   readonly fresh: readonly string[]
   readonly disksEnv: DisksEnv
   /** Of the gateway. */
-  readonly workers: number
+  readonly workers: Count
   readonly presets: Presets
   readonly startFile: StartFile | undefined
   /** `replicas`: how many a new object gets, if the cluster has said so. */
@@ -81,6 +82,8 @@ export interface MachineStart extends MachineContext {
 interface ClientSpec extends Omit<ChildSpec, 'restarts' | 'args'> {
   /** The address whose admin port says whether it is ready. */
   readonly address?: string
+  /** It starts at the first connection to this port. */
+  readonly onDemandPort?: number
 }
 
 function startClient(start: MachineStart, spec: ClientSpec, args: (assignment: Assignment) => string[]): Client {
@@ -91,11 +94,11 @@ function startClient(start: MachineStart, spec: ClientSpec, args: (assignment: A
     // The machine's meta node and gateway serve even if it has no disk.
     isReady: async () => spec.address === undefined || (await isReady(httpOf(spec.address), noDiskReason)),
     replace: async (whileStopped?: () => Promise<void>) => {
-      const child = supervisor.children.find(({ id, kind }) => id === spec.id && kind === spec.kind)
-      if (child !== undefined) await supervisor.replace(child, whileStopped)
+      const running = supervisor.children.find(({ id, kind }) => id === spec.id && kind === spec.kind)
+      if (running !== undefined) await supervisor.replace(running, whileStopped)
     },
   }
-  supervisor.start({
+  const child: ChildSpec = {
     ...spec,
     // A failed node may have left this process in any state, so the whole process must be restarted.
     restarts: !layout.settings.single,
@@ -103,7 +106,9 @@ function startClient(start: MachineStart, spec: ClientSpec, args: (assignment: A
       client.seeds = memberAddresses(enrollment.assignment)
       return args(enrollment.assignment)
     },
-  })
+  }
+  if (spec.onDemandPort === undefined) supervisor.start(child)
+  else supervisor.startOnConnection(child, layout.addresses.webListen, spec.onDemandPort)
   return client
 }
 
@@ -184,8 +189,10 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
         ),
       ),
     startConsole: (id) =>
-      startClient(start, { id: 'console', kind: 'gateway', title: 'the console' }, (now) =>
-        consoleArguments(layout, now, id),
+      startClient(
+        start,
+        { id: 'console', kind: 'gateway', title: 'the console', onDemandPort: addresses.consolePort },
+        (now) => consoleArguments(layout, now, id),
       ),
     followJobs: (id, onOpen, signal) =>
       withOwnClient(env, members(), certificateOf(settings, 'gateway', id), (store) => {

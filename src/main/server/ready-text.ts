@@ -44,7 +44,9 @@ function processLines({ addresses }: Layout, { cluster, counts: { gateway, stora
   const processes =
     storage.count > 1 ? `processes on ports ${first} to ${first + storage.count - 1}` : `process on port ${first}`
   return [
-    ...(cluster.s3 === undefined ? [] : [`  gateway    ${plural(gateway.count, 'worker')}: ${gateway.reason}`]),
+    ...(cluster.s3 === undefined
+      ? []
+      : [`  gateway    ${gateway.isLimit ? 'up to ' : ''}${plural(gateway.count, 'worker')}: ${gateway.reason}`]),
     ...(storage.count === 0 ? [] : [`  storage    ${storage.count} ${processes}: ${storage.reason}`]),
   ]
 }

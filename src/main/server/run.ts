@@ -94,7 +94,7 @@ async function serve(
       enrollment,
       disks: withEmptyNodes(plan.nodes, storageIds),
       storageIds,
-      workers: gateway.count,
+      workers: gateway,
       fresh: plan.fresh,
       disksEnv,
       presets,

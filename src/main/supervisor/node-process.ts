@@ -13,6 +13,7 @@ import { masterKeyVariable } from '../../config/secrets.ts'
 import { heapFlags, type NodeKind, nodeSettings } from '../node/node-settings.ts'
 import { tailOf } from '../local/logs.ts'
 import { every } from '../../drivers/system/shared-timer.ts'
+import type { HeldPort } from './held-port.ts'
 import { makeDirectory } from '../process/directories.ts'
 
 /** The command line of this build. */
@@ -64,6 +65,8 @@ export interface ProcessOptions {
   readonly variables?: Readonly<Record<string, string>>
   /** Flags of Node.js itself. */
   readonly nodeFlags?: readonly string[]
+  /** The process takes this port over. */
+  readonly heldPort?: HeldPort
 }
 
 export class NodeProcess {
@@ -72,6 +75,7 @@ export class NodeProcess {
   readonly logPath: string
   readonly #environment: NodeJS.ProcessEnv
   readonly #nodeFlags: readonly string[]
+  readonly #heldPort: HeldPort | undefined
   #args: readonly string[]
   #child: ChildProcess
   #alive = false
@@ -85,6 +89,7 @@ export class NodeProcess {
     this.id = id
     this.kind = kind
     this.#args = args
+    this.#heldPort = options.heldPort
     this.#nodeFlags = options.nodeFlags ?? []
     this.#environment = { ...options.defaults, ...process.env }
     for (const name of options.hidden ?? []) delete this.#environment[name]
@@ -112,12 +117,13 @@ export class NodeProcess {
     // A log cleaner may have removed the directory.
     makeDirectory(dirname(this.logPath))
     const log = openSync(this.logPath, 'a')
+    const port = this.#heldPort?.isHeld === true ? this.#heldPort : undefined
     // A separate process group: Ctrl-C reaches only this process, which then stops the children cleanly.
     const started = spawn(
       process.execPath,
       [...heapFlags, ...this.#nodeFlags, cliPath, ...this.#args, '--end-with-stdin'],
       {
-        stdio: ['pipe', log, log],
+        stdio: ['pipe', log, log, ...(port === undefined ? [] : (['ipc'] as const))],
         detached: true,
         env: {
           // A replicator verifies the certificates of webhooks.
@@ -128,6 +134,7 @@ export class NodeProcess {
       },
     )
     closeSync(log)
+    port?.offerTo(started)
     started.stdin?.on('error', () => undefined) // the child is gone; its exit says so
     return started
   }

@@ -12,6 +12,7 @@ import { type Task, taskOf, type WithTasks } from '../../ports/tasks.ts'
 import type { NodeKind } from '../node/node-settings.ts'
 import { EmbeddedNode } from './embedded-node.ts'
 import { every } from '../../drivers/system/shared-timer.ts'
+import { HeldPort } from './held-port.ts'
 import { rotateLog } from './log-rotation.ts'
 import { NodeProcess, type ProcessOptions } from './node-process.ts'
 import { DrillPauses } from './pauses.ts'
@@ -76,6 +77,7 @@ export function startFailureOf(child: Child): string {
 export class Supervisor {
   readonly #options: SupervisorOptions
   readonly #entries = new Map<Child, Entry>()
+  readonly #heldPorts: HeldPort[] = []
   readonly #stopRotation: () => void
   #isStopping = false
   /** Called when a child has been restarted or has ended. */
@@ -116,6 +118,22 @@ export class Supervisor {
     this.#entries.set(child, { spec, backoff: new Backoff(restartBackoff) })
     this.#watch(child)
     return child
+  }
+
+  /** Starts the child at the first connection to its port. Within this process, it starts at once. */
+  startOnConnection(spec: ChildSpec, host: string, port: number): void {
+    if (this.#options.single) return void this.start(spec)
+    const start = (): void => {
+      if (this.#isStopping) return
+      try {
+        this.start({ ...spec, heldPort })
+      } catch (error) {
+        this.#taskOf(spec).failed(asStoreError(error, `start ${spec.title}`))
+        setTimeout(start, steadyMs).unref()
+      }
+    }
+    const heldPort = new HeldPort(host, port, start)
+    this.#heldPorts.push(heldPort)
   }
 
   /** Starts a dead child again. */
@@ -223,6 +241,7 @@ export class Supervisor {
   async stopAll(last: NodeKind = 'meta'): Promise<void> {
     this.#isStopping = true
     this.#stopRotation()
+    for (const port of this.#heldPorts.splice(0)) port.close()
     for (const { hold } of this.#entries.values()) hold?.release()
     for (let rank = 0; rank <= stopRank(last); rank++) {
       await Promise.all(this.children.filter(({ kind }) => stopRank(kind) === rank).map((child) => this.stop(child)))

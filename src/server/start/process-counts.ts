@@ -13,6 +13,8 @@ export interface Count {
   readonly count: number
   /** For the operator. */
   readonly reason: string
+  /** One process starts, and the others follow with the load. */
+  readonly isLimit?: true
 }
 
 export interface ProcessCounts {
@@ -88,8 +90,9 @@ export function forcedCounts(flags: CountFlags, workersInFile: number | undefine
 export function chooseCounts(size: MachineSize, forced: ForcedCounts = {}): ProcessCounts {
   const storage = forced.storage ?? storageShare(size)
   const disks = Math.max(1, size.disks)
+  const workers = share(size, 2, chosenWorkersMax)
   return {
-    gateway: forced.gateway ?? share(size, 2, chosenWorkersMax),
+    gateway: forced.gateway ?? (workers.count > 1 ? { ...workers, isLimit: true } : workers),
     storage: storage.count > disks ? { count: disks, reason: 'one for each disk' } : storage,
   }
 }

@@ -8,6 +8,7 @@
 import { setFlagsFromString } from 'node:v8'
 import type { ActivitySample } from './activity.ts'
 import { startCollection } from './collector.ts'
+import { trimMalloc } from './malloc-trim.ts'
 
 /** A shorter pause of the load releases nothing. */
 const afterIdleMs = 1500
@@ -22,6 +23,8 @@ export interface Heap {
   residentBytes(): number
   /** Starts a collection that frees as much as it can. */
   shrink(): void
+  /** Returns what the collections have freed outside V8's heap. */
+  trim?(): void
 }
 
 /** With this flag, the collection also compacts the heap. */
@@ -31,7 +34,11 @@ function shrink(): void {
   setFlagsFromString('--max-semi-space-size=0')
 }
 
-const v8Heap: Heap = { residentBytes: () => process.memoryUsage.rss(), shrink }
+const v8Heap: Heap = {
+  residentBytes: () => process.memoryUsage.rss(),
+  shrink,
+  trim: () => void trimMalloc().catch(() => undefined),
+}
 
 /** Returns a function for each activity sample. `dropBuffers` empties the pools of the process. */
 export function releaseWhenIdle(
@@ -43,6 +50,7 @@ export function releaseWhenIdle(
   let releaseMs = Number.NEGATIVE_INFINITY
   let checkAtIdleMs = afterIdleMs
   let isFragmented = false
+  let isTrimDue = false
   return ({ idleMs }) => {
     // Load may return before the next check, which would then miss how small the process had become.
     if (nowMs() - releaseMs < recheckMs) lowestBytes = Math.min(lowestBytes, heap.residentBytes())
@@ -52,7 +60,14 @@ export function releaseWhenIdle(
     const bytes = heap.residentBytes()
     lowestBytes = Math.min(lowestBytes, bytes)
     const hasGrown = bytes - lowestBytes >= (nowMs() - releaseMs < recent.ms ? recent.growthBytes : growthBytes)
-    if (!hasGrown && !isFragmented) return
+    if (!hasGrown && !isFragmented) {
+      if (!isTrimDue) return
+      isTrimDue = false
+      releaseMs = nowMs()
+      return heap.trim?.()
+    }
+    // The first release follows the start, which leaves too little to pay for the native package.
+    isTrimDue ||= hasGrown && lowestBytes > 0
     // V8 chooses the pages to compact before it knows their garbage, so a second collection follows the first.
     isFragmented = hasGrown
     if (isFragmented) checkAtIdleMs = idleMs + afterIdleMs

@@ -1,23 +1,25 @@
 /** An idle process releases its memory once after each growth. */
 
 import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { expect } from 'chai'
 import { releaseWhenIdle } from '../../../src/drivers/system/idle-memory.ts'
 import { heapFlags } from '../../../src/main/node/node-settings.ts'
+import { requires } from '../../support/requires.ts'
 
 const MiB = 1024 * 1024
 /** The second collection compacts. */
 const release = 'drop,shrink,drop,shrink'
 
 /** A process that needs 60 MiB. The returned function lets it grow, passes the time, and gives what happened. */
-function simulated(): (growthMiB: number, seconds: number, state: 'idle' | 'busy') => string {
+function simulated(trim?: () => void): (growthMiB: number, seconds: number, state: 'idle' | 'busy') => string {
   const events: string[] = []
   let [nowMs, idleMs, garbageMiB] = [0, 0, 0]
   const shrink = (): void => {
     events.push('shrink')
     garbageMiB = 0
   }
-  const heap = { residentBytes: () => (60 + garbageMiB) * MiB, shrink }
+  const heap = { residentBytes: () => (60 + garbageMiB) * MiB, shrink, ...(trim && { trim }) }
   const sample = releaseWhenIdle(
     () => nowMs,
     () => events.push('drop'),
@@ -63,6 +65,31 @@ describe('memory of an idle process', () => {
     expect(run(0, 10, 'idle')).to.equal(release)
     expect(run(20, 580, 'idle')).to.equal('')
     expect(run(0, 30, 'idle')).to.equal(release)
+  })
+
+  it('is trimmed once after a load, and not after the start', () => {
+    let trims = 0
+    const run = simulated(() => trims++)
+    run(0, 60, 'idle')
+    expect(trims).to.equal(0)
+    run(40, 20, 'busy')
+    run(0, 3600, 'idle')
+    expect(trims).to.equal(1)
+  })
+
+  requires({ glibc: existsSync('/etc/ld.so.cache') }).it('returns from the middle of the malloc heap', () => {
+    const freed = `
+      import { trimMalloc } from '${new URL('../../../src/drivers/system/malloc-trim.js', import.meta.url)}'
+      const kept = []
+      const garbage = Array.from({ length: 2000 }, () => (kept.push(Buffer.allocUnsafeSlow(500)), Buffer.alloc(60_000, 1)))
+      const before = process.memoryUsage.rss()
+      garbage.length = 0
+      gc()
+      while ((await trimMalloc()) && process.memoryUsage.rss() > before - ${80 * MiB}) await new Promise((done) => setTimeout(done, 50))
+      console.log(await trimMalloc(), kept.length)
+    `
+    const args = ['--expose-gc', '--input-type=module', '--eval', freed]
+    expect(execFileSync(process.execPath, args, { encoding: 'utf8', timeout: 20_000 })).to.equal('true 2000\n')
   })
 
   it('returns to the system with this version of V8, although the heap is below its limit', () => {

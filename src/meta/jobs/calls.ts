@@ -103,6 +103,8 @@ export function createJobCalls(deps: JobDeps) {
     },
     acquireJob: (request, ticket, caller) => acquire(deps, request, ticket, caller),
     saveJob: async (request, ticket, caller) => {
+      const renewed = await renewInMemory(deps, request, caller)
+      if (renewed !== undefined) return entryOf(deps, renewed)
       const { state, addNotes, removeNotes } = request
       const save = checkedSave({ state, flows: request.flows?.flows, addNotes, removeNotes })
       const fields = {
@@ -173,8 +175,24 @@ async function proposeJob(
   return { job, generation: reply.generation }
 }
 
-function currentHolder({ env, machine }: HandlerDeps, { lease }: StoredJob): string | undefined {
-  return holderOf(lease, machine.cluster()?.incarnation ?? 1, env.clock.wallMs())
+/** Undefined if the save needs an entry. */
+async function renewInMemory(
+  deps: HandlerDeps,
+  { jobLease, state, flows, addNotes, removeNotes }: holdfast.v1.SaveJobRequest,
+  caller: Caller,
+): Promise<StoredJob | undefined> {
+  if (present(state).length + present(flows).length + addNotes.length + removeNotes.length > 0) return undefined
+  const { number, generation } = leaseOf(jobLease)
+  const { records } = deps.machine.points
+  if (readJob(records, number)?.settings.of !== 'archive') return undefined
+  await beforeRead(deps, caller)
+  const job = readJob(records, number)
+  return job !== undefined && deps.control.leader().jobs.renewals.renew(job, generation) ? job : undefined
+}
+
+function currentHolder({ env, machine, control }: HandlerDeps, job: StoredJob): string | undefined {
+  const recorded = holderOf(job.lease, machine.cluster()?.incarnation ?? 1, env.clock.wallMs())
+  return recorded ?? (job.settings.of === 'archive' ? control.leader().jobs.renewals.holderOf(job) : undefined)
 }
 
 function entryOf(deps: HandlerDeps, job: StoredJob): JobEntry {

@@ -17,6 +17,7 @@ import { metricsShowNames } from '../security/metric-names.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { ArchiveWatch } from './archives/watch.ts'
 import { PairedBuckets } from './paired-buckets.ts'
+import { LeaseRenewals } from './renewals.ts'
 import { jobFindings, jobSamples, numberedName } from './report.ts'
 import { decryptSecret, unreadableSecret } from './secrets.ts'
 import { settingFindings } from './setting-findings.ts'
@@ -39,6 +40,7 @@ export interface JobsStatus {
 
 export class JobControl {
   readonly watch: JobWatch
+  readonly renewals: LeaseRenewals
   readonly #archives: ArchiveWatch
   readonly #paired: PairedBuckets
   readonly #context: LeaderContext
@@ -52,7 +54,8 @@ export class JobControl {
     this.#context = context
     this.#owed = owed
     this.watch = new JobWatch(context, () => this.#jobs(), failed)
-    this.#archives = new ArchiveWatch(context)
+    this.renewals = new LeaseRenewals(context)
+    this.#archives = new ArchiveWatch(context, this.renewals)
     this.#paired = new PairedBuckets(context)
     this.#sweeper = new Worker(context, 'remove the notes of jobs', () => this.#sweep())
   }

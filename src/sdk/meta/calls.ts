@@ -63,6 +63,11 @@ function isRefusable(request: holdfast.v1.CommitRequest.$Properties): boolean {
   )
 }
 
+/** It may be repeated, and the leader may answer it without an entry, which would not renew a session. */
+function isRenewal({ state, flows, addNotes, removeNotes }: holdfast.v1.SaveJobRequest.$Properties): boolean {
+  return typeof state !== 'string' && !flows && !addNotes?.length && !removeNotes?.length
+}
+
 /** Routes each call as its row in the call table says. A missing way is replaced by the leader. */
 export function routeCalls(ways: {
   readonly leader: MetaCaller
@@ -73,7 +78,10 @@ export function routeCalls(ways: {
   return {
     call: (kind, request, options) => {
       const { route } = metaCalls[kind]
-      const isOnce = route === 'once' || (kind === 'commit' && isRefusable(request))
+      const isOnce =
+        kind === 'commit'
+          ? isRefusable(request)
+          : route === 'once' && !(kind === 'saveJob' && isRenewal(request as holdfast.v1.SaveJobRequest.$Properties))
       const way = isOnce ? once : route === 'reads' ? reads : leader
       return way.call(kind, request, options)
     },

@@ -1,7 +1,7 @@
 /**
  * The client session, which makes mutating calls execute exactly once (docs/RULES.md, rule 14).
  *
- * It is opened on first use and kept alive while idle. Each call gets a sequence number, and any leader answers a retry
+ * It is opened on first use, and kept alive through pauses of up to `idleMsMax`. Each call gets a sequence number, and any leader answers a retry
  * with the original reply. An expired session executes nothing. A call that definitely did not execute moves to a new
  * session; any other fails with SESSION_EXPIRED and an unknown outcome. If the cluster has no sessions (version 1) or
  * its session table is full, calls go without one and may execute twice. That harms no data, but a repeat may be refused.
@@ -24,6 +24,8 @@ import { abortReason, Scope, withSignal } from '../call/scope.ts'
 const unsupportedRetryMs = 5 * 60_000
 /** Retry interval when the session table is full. */
 const tableFullRetryMs = 30_000
+/** Then the session is left to expire. Each keepalive is an entry, and would keep the disks of an idle cluster writing. */
+const idleMsMax = 15 * 60_000
 /** Maximum attempts of a call that keeps finding its session expired. */
 const triesMax = 3
 
@@ -53,6 +55,10 @@ export class CallWindow {
   get lowest(): number {
     for (const sequence of this.#open) return sequence
     return this.#next
+  }
+
+  get isEmpty(): boolean {
+    return this.#open.size === 0
   }
 
   /** Waits for space in the window and returns the next number. */
@@ -116,6 +122,7 @@ export class ClientSession implements MetaCaller {
   /** Id of the next session. It is reused across attempts, so that only one session is opened. */
   #nextId: string | undefined
   #withoutUntilMs = Number.NEGATIVE_INFINITY
+  #usedMs = 0
   #timer: Timer | undefined
 
   constructor(env: Env, leader: MetaCaller) {
@@ -130,6 +137,7 @@ export class ClientSession implements MetaCaller {
     options: MetaCallOptions<K>,
   ): Promise<MetaReplyOf<K>> {
     for (let tries = 1; ; tries++) {
+      this.#usedMs = this.#env.clock.monotonicMs()
       const held = await this.#session(options)
       if (held === undefined) return this.#leader.call(kind, request, options)
       const sequence = await held.calls.take(options.signal)
@@ -243,6 +251,10 @@ export class ClientSession implements MetaCaller {
   async #keep(held: SessionState): Promise<void> {
     if (this.#state !== held) return
     const askedMs = this.#env.clock.monotonicMs()
+    if (askedMs - this.#usedMs >= idleMsMax && held.calls.isEmpty) {
+      this.#state = undefined
+      return
+    }
     const idleMs = askedMs - held.heardMs
     if (idleMs < held.ttlMs / 3) return this.#keepLater(held, held.ttlMs / 3 - idleMs)
     let delayMs = held.ttlMs / 3

@@ -1,6 +1,12 @@
 /** Mutating calls are applied exactly once, whichever messages are lost (docs/RULES.md, rule 14). */
 
 import { expect } from 'chai'
+import { ClientSession } from '../../../src/sdk/meta/client-session.ts'
+import { simClock, World } from '../../../src/sim/world/clock.ts'
+import { Seeded } from '../../../src/sim/world/seed.ts'
+import { simEntropy } from '../../../src/sim/world/sinks.ts'
+import { turns } from '../../../tools/turns.ts'
+import { ignore, living } from '../../sim/living.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { CallWindow } from '../../../src/sdk/meta/client-session.ts'
 import { type ClientOptions, createClient } from '../../../src/sdk/client.ts'
@@ -126,6 +132,19 @@ describe('client session', () => {
     await turnsUntil(() => sessions.keeps >= busy + 2)
     expect(busy).to.be.below(4)
     expect(sessions.opened).to.have.lengthOf(1)
+  })
+
+  it('is left to expire after 15 idle minutes, and the next call opens another', async () => {
+    const world = new World({ turns })
+    const clock = simClock(world, living('client'))
+    const calls: string[] = []
+    const leader = { call: async (kind: string) => (calls.push(kind), { ttlMs: 900_000, callsMax: 8, receipt: '' }) }
+    const session = new ClientSession({ clock, entropy: simEntropy(new Seeded(1)) } as never, leader as never)
+    const create = () => session.call('createBucket', {}, { signal: new AbortController().signal })
+    await create()
+    await world.run(86_400_000, ignore, () => false)
+    await create()
+    expect(calls).to.eql(['openSession', 'createBucket', 'keepSession', 'keepSession', 'openSession', 'createBucket'])
   })
 
   it('opens a new one after a keep-alive found it expired', async () => {

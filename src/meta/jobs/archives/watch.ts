@@ -1,7 +1,7 @@
 /** The leader's view of the archives. It reads their jobs when it is asked, and sets no timer. */
 
 import { archiveStatusOf } from '../../../core/archive/status.ts'
-import { holderOf, readJob, readJobState, readJobTable } from '../../../core/meta/jobs/read.ts'
+import { readJob, readJobState, readJobTable } from '../../../core/meta/jobs/read.ts'
 import type { ArchiveStatus } from '../../../model/archive/status.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { Sample } from '../../../ports/metrics.ts'
@@ -10,13 +10,16 @@ import { isMasterKeyExported } from '../../keys/exported.ts'
 import { keyRingOf } from '../../keys/ring.ts'
 import { metricsShowNames } from '../../security/metric-names.ts'
 import { numberedName } from '../report.ts'
+import type { LeaseRenewals } from '../renewals.ts'
 import { decryptSecret, unreadableSecret } from '../secrets.ts'
 import { archiveFindings, archiveSamples } from './report.ts'
 
 export class ArchiveWatch {
   readonly #context: LeaderContext
+  readonly #renewals: LeaseRenewals
 
-  constructor(context: LeaderContext) {
+  constructor(context: LeaderContext, renewals: LeaseRenewals) {
+    this.#renewals = renewals
     this.#context = context
   }
 
@@ -46,13 +49,13 @@ export class ArchiveWatch {
   }
 
   #numbered(): { number: number; archive: ArchiveStatus }[] {
-    const { env, points, appliedIncarnation } = this.#context
+    const { env, points } = this.#context
     return readJobTable(points.records).jobs.flatMap(({ of, number }) => {
       const stored = of === 'archive' ? readJob(points.records, number) : undefined
       if (stored === undefined) return []
-      const { settings, progress, lease } = stored
+      const { settings, progress } = stored
       const nowMs = env.clock.wallMs()
-      const holder = holderOf(lease, appliedIncarnation, nowMs)
+      const holder = this.#renewals.holderOf(stored)
       const job = { ...settings, ...progress, holder, state: readJobState(points.records, number) }
       const obstacle = decryptSecret(keyRingOf(env.security, points), settings) === undefined ? unreadableSecret : ''
       return [{ number, archive: archiveStatusOf(job, nowMs, obstacle) }]

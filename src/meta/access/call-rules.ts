@@ -192,12 +192,13 @@ export const callRules: CallRules = {
   },
   manifestPage: {
     needs: pageNeeds,
-    request: ({ manifest, page, stripesOf, firstChunk, chunkCount }, scope) => ({
+    request: ({ manifest, page, stripesOf, firstChunk, chunkCount, offset }, scope) => ({
       manifest: scope.manifestOf(manifest),
       page,
       stripesOf,
       firstChunk,
       chunkCount,
+      offset,
     }),
     reply: (reply, { manifest }, scope) => {
       if (parseHandle(manifest) === undefined) scope.requireUpload(manifest)

@@ -11,7 +11,7 @@ import { plainLength } from '../../core/object/encrypted-size.ts'
 import { limits } from '../../model/limits.ts'
 import type { UploadQueries } from './queries.ts'
 
-type Tables = Pick<UploadQueries, 'partTable' | 'partGroup'>
+export type Tables = Pick<UploadQueries, 'partTable' | 'partGroup'>
 
 /** The parts, plain bytes and chunks before a point of the object. */
 interface Position {
@@ -65,7 +65,7 @@ export async function partsWithin(
 }
 
 /** Reads the page record of a part's manifest. */
-type StoredPage = (manifest: string, page: number) => Promise<readonly PageChunk[] | undefined>
+export type StoredPage = (manifest: string, page: number) => Promise<readonly PageChunk[] | undefined>
 
 /** The chunks and plain bytes before the chunk that holds byte `offset`, which lies in that part. */
 export async function chunkStart(

@@ -17,7 +17,8 @@ import { checkListing } from '../rpc/data/reads.ts'
 import { bucketNotFound } from '../rpc/data/suggest.ts'
 import type { MetaQueries } from '../state/queries.ts'
 import { foldedPrefix } from '../state/version-list.ts'
-import { chunkStart, partsWithin } from './composite.ts'
+import { placeOf } from './chunks-at.ts'
+import { partsWithin } from './composite.ts'
 import type { ListedUpload } from './queries.ts'
 import { toUploadName, type UploadName } from './requests.ts'
 
@@ -104,14 +105,9 @@ export async function seekManifest(
   const offset = safeCounter(request.offset, 'offset')
   // The table of an open upload still changes. It is final once its manifest has pages.
   const pages = (await queries.manifest(id))?.pages ?? 0
-  const placed = pages === 0 ? undefined : await partsWithin(queries, id, 'size', offset, offset + 1)
-  if (placed === undefined) throw gone(id)
-  const [part] = placed
-  if (part === undefined) throw new StoreError('INVALID_ARGUMENT', `offset ${offset} is beyond the end of the object`)
-  const start = await chunkStart(queries.page, part, offset)
-  if (start === undefined) throw gone(id)
-  const { pageChunksMax } = limits
-  return { page: Math.floor(start.chunks / pageChunksMax), chunk: start.chunks % pageChunksMax, offset: start.size }
+  const place = pages === 0 ? undefined : await placeOf(queries, queries.page, id, offset)
+  if (place === undefined) throw gone(id)
+  return place
 }
 
 /** The position after one upload, or after all uploads of the key. Undefined if nothing can follow. */

@@ -9,7 +9,6 @@
  * ends, fails, times out while idle, or is garbage collected half read.
  */
 
-import { shortLived } from '../../base/async/short-lived.ts'
 import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { pieceMemory, allocateUninitialized } from '../../wire/byte-pool.ts'
@@ -184,31 +183,37 @@ export function download(
   span: Span,
   options: CallLimits & StreamOptions,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const only = onlySlice(opened, span)
-  if (only !== undefined && only.to - only.from <= partBytes) return downloadSmall(begin, only, options)
+  if (isSmallRead(opened, span)) return downloadSmall(begin, opened, span, options)
   const exit = new Exit()
   const bytes = downloadAhead(begin, opened, span, options, exit)
   forgotten.register(bytes, exit, exit)
   // A generator that awaits a node would handle `return` and `throw` only afterwards, so cancel first.
   const end = bytes.return.bind(bytes)
   const fail = bytes.throw.bind(bytes)
-  bytes.return = shortLived((value) => {
+  bytes.return = (value) => {
     exit.leave()
     return end(value)
-  })
-  bytes.throw = shortLived((error) => {
+  }
+  bytes.throw = (error) => {
     exit.leave()
     return fail(error)
-  })
+  }
   return bytes
+}
+
+/** Within the first page, a span over several chunks reads them at once. Beyond it, the chunks are not known yet. */
+function isSmallRead(opened: OpenedManifest, span: Span): boolean {
+  if (opened.key !== undefined || span.start >= span.end || span.end - span.start > partBytes) return false
+  return opened.pages > 1 || onlySlice(opened, span) !== undefined
 }
 
 async function* downloadSmall(
   begin: () => Reading,
-  only: WantedSlice,
+  opened: OpenedManifest,
+  span: Span,
   options: CallLimits & StreamOptions,
 ): AsyncGenerator<Uint8Array, void, void> {
-  for (const piece of await downloadPart(begin(), only, options)) {
+  for (const piece of await downloadPart(begin(), opened, span, options)) {
     yield piece
     if (options.lend === true) pieceMemory.giveBack(piece)
   }
@@ -231,7 +236,7 @@ async function* downloadAhead(
     deps.claim?.end(false)
   })
   let over = false
-  exit.end = shortLived(() => {
+  exit.end = () => {
     // The registry would keep all objects of the read until a full collection.
     forgotten.unregister(exit)
     if (!over) scope.abort(new StoreError('CANCELLED', 'get: the reader left'))
@@ -239,7 +244,7 @@ async function* downloadAhead(
     scope.close()
     deps.claim?.end(over)
     deps.trace.over()
-  })
+  }
   const decryptor = opened.key && new SpanDecryptor(opened.key, span)
   let given = 0
   try {
@@ -278,14 +283,27 @@ function readSlice(
 }
 
 /** Fast path for at most `partBytes`, which needs no budget and no read-ahead. */
-async function downloadPart(deps: Reading, wanted: WantedSlice, callLimits: CallLimits): Promise<Uint8Array[]> {
+async function downloadPart(
+  deps: Reading,
+  opened: OpenedManifest,
+  span: Span,
+  callLimits: CallLimits,
+): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = []
-  const { from, to } = wanted
+  const give = (piece: Uint8Array): void => void pieces.push(piece)
+  const only = onlySlice(opened, span)
+  const readEach = async (signal: AbortSignal): Promise<void> => {
+    for await (const slice of slicesOf(deps, opened, span, signal)) await readSlice(deps, slice, give, signal)
+    checkGiven(
+      pieces.reduce((sum, { length }) => sum + length, 0),
+      span,
+    )
+  }
   try {
     await limited(deps.env.clock, callLimits, 'get', (signal) =>
-      readSlice(deps, wanted, (piece) => void pieces.push(piece), signal),
+      only === undefined ? readEach(signal) : readSlice(deps, only, give, signal),
     )
-    deps.reports?.add(deps.bucket, to - from)
+    deps.reports?.add(deps.bucket, span.end - span.start)
     return pieces
   } catch (error) {
     throw deps.trace.failed(error)

@@ -33,6 +33,11 @@ interface ManifestPlace {
   readonly offset: number
 }
 
+interface PlacedChunks {
+  readonly place: ManifestPlace
+  readonly chunks: readonly LocatedChunk[]
+}
+
 interface ChunkRun {
   readonly chunks: readonly LocatedChunk[]
   /** Of the first chunk, in the object. */
@@ -64,34 +69,60 @@ function bytesOf(opened: OpenedManifest, chunks: readonly LocatedChunk[]): numbe
   return chunks.reduce((sum, chunk) => sum + lengthIn(opened, chunk.length), 0)
 }
 
-/** A place at or shortly before byte `at`. It is the start if the chunk lengths are unknown. */
-async function seek(deps: SpanDeps, opened: OpenedManifest, at: number, signal: AbortSignal): Promise<ManifestPlace> {
-  const { manifest, pages, chunkBytes, first } = opened
+/** A place at or shortly before byte `at`. It is the start if the chunk lengths are unknown. Undefined if meta must find it. */
+function placeOf(opened: OpenedManifest, at: number): ManifestPlace | undefined {
+  const { pages, chunkBytes, first } = opened
   const start = { page: 0, chunk: 0, offset: 0 }
-  if (pages <= 1 || at < bytesOf(opened, first)) return start
-  if (opened.hasParts === true)
-    return deps.meta.call('seekManifest', { manifest, offset: at }, { signal, trace: deps.trace }).catch(changedIfGone)
+  if (pages <= 1 || at === 0 || at < bytesOf(opened, first)) return start
+  if (opened.hasParts === true) return undefined
   if (chunkBytes === 0) return start
   const length = lengthIn(opened, chunkBytes)
   const index = Math.floor(at / length)
   return { page: Math.floor(index / limits.pageChunksMax), chunk: index % limits.pageChunksMax, offset: index * length }
 }
 
-/** The chunks of one page from `place` on. They should reach byte `end`, but only an estimate says how many that takes. */
+/** An estimate of how many chunks reach `bytes` further. */
+function chunkCountOf(opened: OpenedManifest, bytes: number, max: number): number {
+  const { first } = opened
+  return Math.min(Math.ceil((bytes * first.length) / bytesOf(opened, first)) + 1 || max, max)
+}
+
+/** The chunks of one page from `place` on. They should reach byte `end`. */
 async function fetchChunks(
   deps: SpanDeps,
   opened: OpenedManifest,
-  { page, chunk, offset }: ManifestPlace,
+  place: ManifestPlace,
   end: number,
   signal: AbortSignal,
-): Promise<readonly LocatedChunk[]> {
+): Promise<PlacedChunks> {
   const { manifest, first } = opened
-  if (page === 0) return first.slice(chunk)
-  const estimate = Math.ceil(((end - offset) * first.length) / bytesOf(opened, first)) + 1
-  const chunkCount = Math.min(estimate || limits.pageChunksMax, limits.pageChunksMax - chunk)
+  const { page, chunk, offset } = place
+  if (page === 0) return { place, chunks: first.slice(chunk) }
+  const chunkCount = chunkCountOf(opened, end - offset, limits.pageChunksMax - chunk)
   const request = { manifest, page, firstChunk: chunk, chunkCount }
   const reply = await deps.meta.call('manifestPage', { ...request }, { signal, trace: deps.trace }).catch(changedIfGone)
-  return chunksOfPage(deps, request, reply).slice(reply.isSection ? 0 : chunk)
+  return { place, chunks: chunksOfPage(deps, request, reply).slice(reply.isSection ? 0 : chunk) }
+}
+
+async function fetchFirstChunks(
+  deps: SpanDeps,
+  opened: OpenedManifest,
+  { start, end }: Span,
+  signal: AbortSignal,
+): Promise<PlacedChunks> {
+  const known = placeOf(opened, start)
+  if (known !== undefined) return fetchChunks(deps, opened, known, end, signal)
+  const { manifest } = opened
+  const call = { signal, trace: deps.trace }
+  const chunkCount = chunkCountOf(opened, end - start, limits.pageChunksMax)
+  const reply = await deps.meta.call('manifestPage', { manifest, offset: start, chunkCount }, call).catch(changedIfGone)
+  const { place } = reply
+  if (place) {
+    const request = { manifest, page: place.page, firstChunk: place.chunk, chunkCount }
+    return { place, chunks: chunksOfPage(deps, request, reply) }
+  }
+  const found = await deps.meta.call('seekManifest', { manifest, offset: start }, call).catch(changedIfGone)
+  return fetchChunks(deps, opened, found, end, signal)
 }
 
 /** Yields the chunks of `span` in order, perhaps with others around them. It fetches one run ahead. Rejects with CHANGED. */
@@ -101,19 +132,19 @@ export async function* chunksOfSpan(
   span: Span,
   signal: AbortSignal,
 ): AsyncGenerator<ChunkRun, void, void> {
-  let place = await seek(deps, opened, span.start, signal)
-  let next: ReturnType<typeof fetchChunks> | undefined = fetchChunks(deps, opened, place, span.end, signal)
+  let next: Promise<PlacedChunks> | undefined = fetchFirstChunks(deps, opened, span, signal)
   while (next !== undefined) {
-    const chunks: readonly LocatedChunk[] = await next
+    const fetched: PlacedChunks = await next
+    const { place, chunks } = fetched
     const { page, offset } = place
     const chunk = place.chunk + chunks.length
     const isPageEnd = page === 0 || chunks.length === 0 || chunk >= limits.pageChunksMax
-    place = {
+    const following: ManifestPlace = {
       ...(isPageEnd ? { page: page + 1, chunk: 0 } : { page, chunk }),
       offset: offset + bytesOf(opened, chunks),
     }
-    const isLast = place.offset >= span.end || place.page >= opened.pages
-    next = isLast ? undefined : fetchChunks(deps, opened, place, span.end, signal)
+    const isLast = following.offset >= span.end || following.page >= opened.pages
+    next = isLast ? undefined : fetchChunks(deps, opened, following, span.end, signal)
     next?.catch(() => undefined) // thrown where it is awaited
     yield { chunks, offset }
   }

@@ -57,6 +57,10 @@ describe('multipart uploads', () => {
             const wanted = whole.subarray(first, first + chunkBytes)
             const got = await object.range(first, first + chunkBytes - 1).bytes()
             expect(Buffer.compare(got, wanted), `${key} at ${first}`).to.equal(0)
+            const [calls, pieces] = [located.length, [] as Uint8Array[]]
+            for await (const piece of object.range(first, first + chunkBytes - 1).stream()) pieces.push(piece)
+            expect(Buffer.compare(concatBytes(pieces), wanted), `${key} streamed at ${first}`).to.equal(0)
+            expect(located.length - calls).to.be.at.most(2)
           }
         }
         expect(Math.max(...located)).to.be.within(1, 4)

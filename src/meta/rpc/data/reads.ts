@@ -40,6 +40,7 @@ import { foldedPrefix } from '../../state/version-list.ts'
 import { partAsObject } from '../../uploads/part-object.ts'
 import { openedEntry, s3Entry, toEntry, withoutKey } from './entries.ts'
 import { bucketNotFound, userBuckets } from './suggest.ts'
+import { chunksAt } from '../../uploads/chunks-at.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
 import { boundedCount, chunkId } from '../requests.ts'
 
@@ -183,6 +184,12 @@ export async function manifestPage(
   }
   const { pageChunksMax } = limits
   const count = safeCounter(request.chunkCount, 'chunk_count', pageChunksMax)
+  if (safeCounter(request.offset, 'offset') > 0) {
+    // The table of an open upload still changes, but its manifest has no pages, and was refused above.
+    const found = await chunksAt(view, id, request.offset, count || pageChunksMax)
+    if (found === undefined) throw gone()
+    return { ...(await toPage(view, disks, found.chunks)), isSection: true, place: found.place }
+  }
   const from = count === 0 ? 0 : safeCounter(request.firstChunk, 'first_chunk', pageChunksMax - 1)
   const to = Math.min(pageChunksMax, from + (count || pageChunksMax))
   const page = view.points.page(id, number)?.slice(from, to) ?? (await view.queries.page(id, number, { from, to }))

@@ -113,6 +113,8 @@ export interface ClientOptions {
   readonly reports?: 'downloads' | 'gateway' | undefined
   /** Set by a service, whose background tasks the client then reports to the leader. */
   readonly process?: (() => ProcessName) | undefined
+  /** Decides for each chunk whether it is relayed. Only the simulator sets it. */
+  readonly isLinkFull?: (() => boolean) | undefined
 }
 
 /** Few programs make these calls, so their code is loaded on first use. */
@@ -156,7 +158,13 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     ...shared,
     streams: relay?.uploads ?? streams,
     relay,
-    busyLink: { ...relaying, uploads: streams, pulls: second, isLocal: localityOf(options, placements) },
+    busyLink: {
+      ...relaying,
+      uploads: streams,
+      pulls: second,
+      isLocal: localityOf(options, placements),
+      isFull: options.isLinkFull,
+    },
     version: new ClusterVersion(meta),
     gathering: gatheringOf(options),
     leases,

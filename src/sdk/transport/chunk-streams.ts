@@ -15,7 +15,7 @@ import { NodeLink, type Operation } from './node-link.ts'
 import { ReadPolicy } from './read-policy.ts'
 import type { PutAnnounced } from './send-queue.ts'
 import type { Target } from './target.ts'
-import { largePutBytes, noTransfer, type Transfer } from './transfers.ts'
+import { largePutBytes, LinkSpeed, noTransfer, type Transfer } from './transfers.ts'
 import type { Trace } from '../call/trace.ts'
 import { PacedReads } from '../wan/paced-reads.ts'
 import type { WanLink } from '../wan/wan-link.ts'
@@ -71,6 +71,8 @@ export interface RunningPut {
   cancel(): void
   /** Its bytes are on their way, or have only just arrived. */
   readonly isMoving: boolean
+  /** Its bytes have stopped on their way. */
+  readonly isStalled?: boolean
 }
 
 const idleMs = 60_000
@@ -200,6 +202,10 @@ class PutOperation extends NodeOperation implements RunningPut {
     return this.#transfer.untilMs > this.#clock.monotonicMs()
   }
 
+  get isStalled(): boolean {
+    return (this.#transfer.dueMs ?? Number.POSITIVE_INFINITY) <= this.#clock.monotonicMs()
+  }
+
   /** Starts the put. A node that joined after the lease's last renewal needs a capability first. */
   begin(): this {
     const { capabilities } = this.#fields
@@ -211,7 +217,8 @@ class PutOperation extends NodeOperation implements RunningPut {
 
   protected send(link: NodeLink): number {
     const request = link.put(this.#announcement(), this.#bytes, this)
-    this.#transfer = link.transfers.add(request, this.#fields.pull ? 'pull' : this.#wantsProgress ? 'large' : 'small')
+    const kind = this.#fields.pull ? 'pull' : this.#wantsProgress ? 'large' : 'small'
+    this.#transfer = link.transfers.add(request, kind, this.#bytes.length)
     return request
   }
 
@@ -295,6 +302,8 @@ export class ChunkStreams {
   readonly #wan: WanLink | undefined
   readonly #hosts: ReadonlySet<string>
   readonly #links = new Map<string, NodeLink>()
+  /** By node id. */
+  readonly #speeds = new Map<string, LinkSpeed>()
   readonly #idle: TimeoutQueue<NodeLink>
   /** Which of a node's addresses works, by node id. */
   readonly #choice = new Map<string, number>()
@@ -318,10 +327,15 @@ export class ChunkStreams {
     )
   }
 
-  /** True while large puts wait for a link that works. */
-  get isQueued(): boolean {
-    for (const { transfers } of this.#links.values()) if (transfers.isQueued) return true
-    return false
+  /** The time for each byte of the recent large puts to the target's node. 0 if there was none. */
+  msPerByte({ node }: Target): number {
+    return this.#speeds.get(node)?.msPerByte ?? 0
+  }
+
+  /** When a put of `bytes` would have arrived, behind those that are on their way. */
+  arrivalMs(target: Target, bytes: number): number {
+    const queuedBytes = this.#links.get(this.addressOf(target))?.transfers.queuedBytes ?? 0
+    return (queuedBytes + bytes) * this.msPerByte(target)
   }
 
   /** The node's current address; empty when it has none. */
@@ -341,7 +355,9 @@ export class ChunkStreams {
     const known = this.#links.get(address)
     known?.closeIfStale()
     if (known?.takesOperations === true) return known
-    const link = new NodeLink(this.#env, address, this.#idle, this.#wan)
+    const speed = this.#speeds.get(target.node) ?? new LinkSpeed()
+    this.#speeds.set(target.node, speed)
+    const link = new NodeLink(this.#env, address, this.#idle, this.#wan, speed)
     this.#links.set(address, link)
     return link
   }

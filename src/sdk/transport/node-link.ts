@@ -22,7 +22,7 @@ import { errorOfFailure } from '../call/remote-errors.ts'
 import type { TimeoutQueue } from '../call/timeout-queue.ts'
 import type { WanLink } from '../wan/wan-link.ts'
 import { answerMs, type PutAnnounced, SendQueue } from './send-queue.ts'
-import { Transfers } from './transfers.ts'
+import { LinkSpeed, Transfers } from './transfers.ts'
 
 const stallMs = 3_000
 /** An unused link is not used again if its last requests have had no reply for this long. TCP may be in a long backoff. */
@@ -65,11 +65,17 @@ export class NodeLink {
   answered = false
 
   /** `idle` watches the link while it has no operations. */
-  constructor(env: Env, address: string, idle: TimeoutQueue<NodeLink>, wan: WanLink | undefined) {
+  constructor(
+    env: Env,
+    address: string,
+    idle: TimeoutQueue<NodeLink>,
+    wan: WanLink | undefined,
+    speed: LinkSpeed = new LinkSpeed(),
+  ) {
     this.#limits = wan === undefined ? { stallMs, linkBytesPerMs } : wanLimits
     this.address = address
     this.#clock = env.clock
-    this.transfers = new Transfers(env.clock)
+    this.transfers = new Transfers(env.clock, speed)
     this.#idle = idle
     this.#puts = new SendQueue(
       env.clock,

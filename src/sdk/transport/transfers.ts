@@ -12,43 +12,67 @@ import type { Clock } from '../../ports/clock.ts'
 export const largePutBytes = 256 * 1024
 /** It covers one retransmission timeout of TCP on a full link. */
 const reportGapMs = 500
-/** A put that takes longer than this to arrive has waited for the link. */
-const queuedMs = 250
 
 export interface Transfer {
   /** The put counts as moving until then. */
   readonly untilMs: number
+  /** From then on, its bytes are overdue. Absent once they have arrived, and if the node does not report them. */
+  readonly dueMs?: number | undefined
 }
 
 interface OpenTransfer {
   readonly kind: 'small' | 'large' | 'pull'
+  readonly bytes: number
   readonly beganMs: number
   untilMs: number
+  dueMs?: number | undefined
 }
 
 export const noTransfer: Transfer = { untilMs: Number.NEGATIVE_INFINITY }
 
+/** How fast the recent large puts have reached one address. It outlives the streams, so a burst after a pause knows it. */
+export class LinkSpeed {
+  #ms = 0
+  #bytes = 0
+
+  /** 0 before the first put. */
+  get msPerByte(): number {
+    return this.#bytes === 0 ? 0 : this.#ms / this.#bytes
+  }
+
+  observe(bytes: number, ms: number): void {
+    this.#ms = 0.75 * this.#ms + ms
+    this.#bytes = 0.75 * this.#bytes + bytes
+  }
+}
+
 export class Transfers {
+  readonly #speed: LinkSpeed
   readonly #clock: Clock
   /** The puts that are not known to have arrived, by request, in the order of their bytes. */
   readonly #open = new Map<number, OpenTransfer>()
+  #arrivedMs = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, speed: LinkSpeed) {
+    this.#speed = speed
     this.#clock = clock
   }
 
-  /** True while the node receives a large put that has waited for the link. */
-  get isQueued(): boolean {
-    const [first] = this.#open.values()
-    const nowMs = this.#clock.monotonicMs()
-    return first?.kind === 'large' && first.untilMs > nowMs && nowMs - first.beganMs >= queuedMs
+  /** Of the large puts that have not arrived. */
+  get queuedBytes(): number {
+    let sum = 0
+    for (const { kind, bytes } of this.#open.values()) if (kind === 'large') sum += bytes
+    return sum
   }
 
-  add(request: number, kind: OpenTransfer['kind']): Transfer {
+  add(request: number, kind: OpenTransfer['kind'], bytes: number): Transfer {
     if (kind === 'small' && this.#open.size === 0) return noTransfer
     const [ahead = noTransfer] = this.#open.values()
     const beganMs = this.#clock.monotonicMs()
-    const transfer = { kind, beganMs, untilMs: kind === 'pull' ? beganMs + reportGapMs : ahead.untilMs }
+    const untilMs = kind === 'pull' ? beganMs + reportGapMs : ahead.untilMs
+    const dueMs =
+      kind === 'large' ? (ahead.dueMs ?? beganMs + reportGapMs + 2 * observedDelayMs(this.#clock)) : undefined
+    const transfer = { kind, bytes, beganMs, untilMs, dueMs }
     this.#open.set(request, transfer)
     return transfer
   }
@@ -61,6 +85,10 @@ export class Transfers {
       reported.untilMs = nowMs + reportGapMs + delayMs
       return
     }
+    if (reported !== undefined && isComplete) {
+      this.#speed.observe(reported.bytes, nowMs - Math.max(reported.beganMs, this.#arrivedMs))
+      this.#arrivedMs = nowMs
+    }
     let hasArrived = true
     for (const [one, transfer] of this.#open) {
       if (transfer.kind === 'pull') continue
@@ -68,6 +96,7 @@ export class Transfers {
       else if (one > request && transfer.kind === 'large') hasArrived = false
       // On a free link, the disk's time begins almost at once.
       transfer.untilMs = nowMs + delayMs + Math.min(reportGapMs, hasArrived ? nowMs - transfer.beganMs : reportGapMs)
+      transfer.dueMs = hasArrived ? undefined : transfer.untilMs
       if (hasArrived) this.#open.delete(one)
     }
   }

@@ -20,6 +20,7 @@ export interface RelayDeps {
   readonly pulls: ChunkStreams
   /** Disks that have not acknowledged their latest put. They get the bytes last, and a pull shows their recovery. */
   readonly suspects: Set<number>
+  readonly onNotPulled?: () => void
 }
 
 interface RelayReceiver extends Required<Omit<PutReceiver, 'notPulled'>> {
@@ -37,6 +38,8 @@ interface RelayedPut {
   needsBytes: boolean
   running: RunningPut | undefined
 }
+
+const stallCheckMs = 100
 
 export class ChunkRelay {
   readonly #deps: RelayDeps
@@ -106,12 +109,21 @@ export class ChunkRelay {
     if (next === undefined) return
     next.needsBytes = true
     this.#send(next, undefined)
+    if (this.#only !== undefined) this.#releaseIfStalled(next)
+  }
+
+  /** The write's own check for slow replicas may be a second away. */
+  #releaseIfStalled(put: RelayedPut): void {
+    if (!this.#puts.has(put) || this.#isReleased) return
+    if (put.running?.isStalled === true) this.release(put.target)
+    else this.#deps.clock.after(stallCheckMs, () => this.#releaseIfStalled(put))
   }
 
   #send(put: RelayedPut, source: Target | undefined): void {
     const { uploads, pulls, suspects } = this.#deps
     const { target, fields, bytes, receiver } = put
     const notPulled = (): void => {
+      this.#deps.onNotPulled?.()
       put.running = undefined
       put.needsBytes = true
       this.#advance()

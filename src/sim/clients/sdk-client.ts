@@ -18,6 +18,7 @@ const retryMs = 6000
 export interface SdkClientOptions extends WorkloadOptions {
   readonly env: Env
   readonly meta: readonly string[]
+  readonly relays?: boolean
 }
 
 /** What a put or a commit is to do with one key. */
@@ -43,6 +44,7 @@ export class SdkClient implements SimWorker {
       chunkBytes,
       sessions: random.chance(0.7),
       reads: random.chance(0.5) ? 'any' : 'leader',
+      ...(options.relays && { isLinkFull: () => random.chance(0.7) }),
     })
   }
 

@@ -228,7 +228,7 @@ class Simulation extends SimRun implements SimContext {
   #worker(sdk: boolean, env: Env, host: SimProcess): SimWorker {
     const meta = this.#metaAddresses
     const workload = this.#workload(host)
-    if (sdk) return new SdkClient({ ...workload, env, meta })
+    if (sdk) return new SdkClient({ ...workload, env, meta, relays: this.#swarm.relays })
     return new ModelClient({ ...workload, clock: env.clock, net: env.net, meta })
   }
 

@@ -24,6 +24,8 @@ export interface SwarmOverrides {
   readonly erasure?: boolean | undefined
   /** Runs clients that fill the small disks of real storage nodes. No seed selects this by itself. */
   readonly space?: boolean | undefined
+  /** The clients of the SDK relay most chunks, as on a full link, to real storage nodes. No seed selects this by itself. */
+  readonly relays?: boolean | undefined
 }
 
 export interface Swarm {
@@ -39,6 +41,7 @@ export interface Swarm {
   readonly volumeClients: number
   readonly erasure?: ErasurePlan
   readonly space?: SpacePlan
+  readonly relays: boolean
   readonly keyCount: number
   readonly timers: Timers
   readonly net: NetFaults
@@ -89,13 +92,15 @@ function drawReplicated(random: Seeded, overrides: SwarmOverrides): Swarm {
   const twoDisks = shape.chance(0.3)
   const sdkShare = shape.pick([0.5, 0.8, 1])
   const hasVolumes = overrides.volumes === true
-  const storage = hasVolumes ? 'real' : (overrides.storage ?? kind)
+  const relays = overrides.relays === true
+  const storage = hasVolumes || relays ? 'real' : (overrides.storage ?? kind)
   return {
     metaCount: shape.chance(0.15) ? 5 : 3,
     storageCount: 5,
     timers: fastTimers,
     disksPerNode: storage === 'real' && twoDisks ? 2 : 1,
     storage,
+    relays,
     keyCount: 3 + shape.below(6),
     sdkClients: Array.from(
       { length: overrides.clients ?? (hasVolumes ? 1 : clients) },

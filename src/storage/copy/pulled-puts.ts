@@ -28,10 +28,13 @@ import { PullStreams } from './pull-streams.ts'
 const pullsPerSource = 16
 /** Within a site, a client asks for the shorter interval, because its commit waits for a pull that goes on. */
 const progressMs = { usual: 1_000, wanted: 200 }
+/** Such a client has the bytes, and sends them itself. Until then the pull holds a write buffer, and the put waits. */
+const wantedTimeoutMs = 1_000
 
 interface PullPlan extends PutPlan {
   readonly trace: number
   readonly progressMs: number
+  readonly timeoutMs: number
   readonly wanted: WantedChunk
   readonly source: { readonly node: NodeId; readonly disk: number; readonly capability: Uint8Array }
 }
@@ -56,6 +59,7 @@ export function planPull(disks: Disks, begin: holdfast.v1.PutBegin, source: hold
     withSums: true,
     trace: begin.trace,
     progressMs: begin.wantsProgress ? progressMs.wanted : progressMs.usual,
+    timeoutMs: begin.wantsProgress ? wantedTimeoutMs : sourceTimeoutMs,
     wanted: { chunk: id, length, root },
     source: { node, disk: safeCounter(source.disk, 'disk'), capability },
   }
@@ -150,7 +154,7 @@ export class PulledPuts {
   }
 
   #receive(
-    { wanted, source, slot }: PullPlan,
+    { wanted, source, slot, timeoutMs }: PullPlan,
     { stream, settle }: PacedStream,
     writer: ChunkWriter,
     signal: AbortSignal,
@@ -167,13 +171,13 @@ export class PulledPuts {
       }
       const silence = new IdleTimer(this.#env.clock, {
         allowsDelay: true,
-        timeoutMs: sourceTimeoutMs,
+        timeoutMs,
         poll: () => {
           const before = polledBytes
           polledBytes = stream.receivedBytes
           return polledBytes > before
         },
-        onIdle: () => end(new StoreError('TIMEOUT', `${doing}: no data received for ${sourceTimeoutMs} ms`)),
+        onIdle: () => end(new StoreError('TIMEOUT', `${doing}: no data received for ${timeoutMs} ms`)),
       })
       const stopListening = onAbort(signal, () => end(new StoreError('CANCELLED', `${doing}: the caller went away`)))
       const message = ({ failure, getBegin, getData }: holdfast.v1.ChunkReply): void => {

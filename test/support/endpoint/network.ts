@@ -8,7 +8,7 @@
 import { type ChildProcess, execFile, spawn, spawnSync, type StdioOptions } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { childrenOf } from '../../../bench/lib/usage.ts'
 
@@ -150,6 +150,25 @@ export class Network {
   /** The packets of a machine that is unplugged are dropped. Its own link stays up. */
   async plug(machine: Machine, state: 'in' | 'out'): Promise<void> {
     await this.#switch.run(`ip link set ${this.#portOf(machine)} ${state === 'in' ? 'master switch' : 'nomaster'}`)
+  }
+
+  /** Limits a machine's link in both directions. 0 removes the limit. */
+  async limit(machine: Machine, mbit: number): Promise<void> {
+    const queue = mbit === 0 ? 'pfifo_fast' : `tbf rate ${mbit}mbit burst 256k latency 50ms`
+    await machine.run(`tc qdisc replace dev eth0 root ${queue}`)
+    await this.#switch.run(`tc qdisc replace dev ${this.#portOf(machine)} root ${queue}`)
+  }
+
+  /** From now on, each frame to or from the machine takes `ms` longer. It needs Python. */
+  async delay(machine: Machine, ms: number): Promise<void> {
+    const port = this.#portOf(machine)
+    await this.#switch.run(
+      `ip link add name ${port}a type veth peer name ${port}b; ip link set ${port}a up; ip link set ${port}b master switch up`,
+    )
+    const script = resolve('test/support/address/delay.py')
+    await this.plug(machine, 'out')
+    const { child } = this.#switch.spawn(['nice', '-n', '-10', 'python3', script, port, `${port}a`, String(ms)])
+    await once(child.stdout!, 'data')
   }
 
   /** Like a power failure: the machine sends no reset and no last advertisement. */

@@ -4,15 +4,47 @@
  *
  * While sends queue, the bytes go to the targets on this machine, and to as many others as a majority needs. The rest pull
  * them. So the write concern `quorum` waits for no pull, unless a target fails.
+ *
+ * Busy cores make sends queue too, and a relay would only add work. But they also slow the sends to this machine.
  */
 
 import { majority } from '../../../model/limits.ts'
+import type { ChunkStreams } from '../../transport/chunk-streams.ts'
 import type { Target } from '../../transport/target.ts'
 import { largePutBytes } from '../../transport/transfers.ts'
 import { ChunkRelay, type RelayDeps } from '../../wan/relay.ts'
 
 export interface BusyLink extends RelayDeps {
   readonly isLocal: (target: Target) => boolean
+  /** In monotonic time. Set after a failed pull, because the nodes may not reach each other. */
+  pausedUntilMs?: number
+  /** The simulator's links are never full, so it decides instead. */
+  readonly isFull?: (() => boolean) | undefined
+}
+
+/** A put that takes longer than this to arrive has waited. Without a local target, a shorter wait proves nothing. */
+const queuedMs = { compared: 50, alone: 250 }
+/** On busy cores, TLS makes a send to another machine up to twice as slow as a local one. */
+const slowerMin = 4
+const pauseMs = 30_000
+
+function isFull(link: BusyLink, targets: readonly Target[], bytes: number): boolean {
+  const { clock, uploads, isLocal, pausedUntilMs = 0 } = link
+  if (bytes < largePutBytes || clock.monotonicMs() < pausedUntilMs) return false
+  const local = targets.find(isLocal)
+  const localMs = local === undefined ? 0 : uploads.msPerByte(local)
+  return targets.some(
+    (target) =>
+      uploads.msPerByte(target) > slowerMin * localMs &&
+      uploads.arrivalMs(target, bytes) >= (local === undefined ? queuedMs.alone : queuedMs.compared),
+  )
+}
+
+/** The second connection, for a small chunk that would wait behind large ones. */
+export function bypassOf(link: BusyLink | undefined, target: Target, bytes: number): ChunkStreams | undefined {
+  return link !== undefined && bytes < largePutBytes && link.uploads.arrivalMs(target, 0) >= queuedMs.compared
+    ? link.pulls
+    : undefined
 }
 
 /** Undefined if all targets get the bytes from the client. */
@@ -21,10 +53,12 @@ export function relayOver(
   targets: readonly Target[],
   bytes: number,
 ): ChunkRelay | undefined {
-  if (link === undefined || bytes < largePutBytes || !link.uploads.isQueued) return undefined
+  if (link === undefined || !(link.isFull?.() ?? isFull(link, targets, bytes))) return undefined
   const remote = targets.filter((target) => !link.isLocal(target))
   const needed = majority(targets.length) - (targets.length - remote.length)
   // The relay sends the bytes to one of its targets.
   const relayed = remote.slice(Math.max(0, needed - 1))
-  return relayed.length < 2 ? undefined : new ChunkRelay(link, new Set(relayed.map(({ disk }) => disk)))
+  if (relayed.length < 2) return undefined
+  const onNotPulled = (): void => void (link.pausedUntilMs = link.clock.monotonicMs() + pauseMs)
+  return new ChunkRelay({ ...link, onNotPulled }, new Set(relayed.map(({ disk }) => disk)))
 }

@@ -15,7 +15,6 @@
  * nothing references the chunk's bytes, except a stream that may still be reading them (`tainted`).
  */
 
-import { shortLived } from '../../../base/async/short-lived.ts'
 import { onAbort } from '../../../base/async/on-abort.ts'
 import { emptyBytes, equalBytes } from '../../../base/bytes.ts'
 import type { CountedReplicas } from '../../../model/disks/counted-replicas.ts'
@@ -25,7 +24,7 @@ import type { WriteConcern } from '../../../model/states.ts'
 import type { Env } from '../../../ports/env.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { type Capabilities, isUntrusted } from '../../transport/capabilities.ts'
-import { type BusyLink, relayOver } from './busy-link.ts'
+import { type BusyLink, bypassOf, relayOver } from './busy-link.ts'
 import type { ChunkStreams, PutFields, RunningPut } from '../../transport/chunk-streams.ts'
 import { fewZones, isMisaddressed, noPlacement } from './no-placement.ts'
 import { countZones, type Placements, shortageWaitMs } from '../placements.ts'
@@ -285,7 +284,8 @@ export class ChunkWrite implements WatchedWrite {
 
   #send(copy: PendingReplica): void {
     copy.tries++
-    const put = (this.#relay ?? this.#deps.streams).put(copy.target, this.fields, this.#bytes, {
+    const route = this.#relay ?? bypassOf(this.#deps.busyLink, copy.target, this.length) ?? this.#deps.streams
+    const put = route.put(copy.target, this.fields, this.#bytes, {
       started: () => {
         copy.askedMs = this.#deps.env.clock.monotonicMs()
       },
@@ -295,7 +295,7 @@ export class ChunkWrite implements WatchedWrite {
     })
     // Between sites, `ChunkRelay.isUploading` decides which stragglers are kept.
     if (this.#deps.relay === undefined) copy.put = put
-    copy.cancel = shortLived(() => put.cancel())
+    copy.cancel = () => put.cancel()
   }
 
   #mismatch(target: Target, done: holdfast.v1.PutDone): StoreError | undefined {
@@ -325,7 +325,7 @@ export class ChunkWrite implements WatchedWrite {
       // Retry the same node, because the others are probably just as busy.
       const delayMs = writes.againMs(tries, error.details.retryAfterMs ?? 50)
       const timer = env.clock.after(delayMs, () => this.#send(copy))
-      copy.cancel = shortLived(() => timer.cancel())
+      copy.cancel = () => timer.cancel()
       return
     }
     this.#open.delete(target.disk)

@@ -26,12 +26,13 @@ class Site {
   #isSending = false
   readonly stored = new Map<string, Uint8Array>()
   sentBytes = 0
+  limitsLocal = false
   /** Puts and pulls, on all nodes. */
   begun = 0
   near!: Store
   gateway!: Store
 
-  static async start(machine = 's1'): Promise<Site> {
+  static async start(machine = 's1', isLinkFull?: () => boolean): Promise<Site> {
     const site = new Site()
     site.near = await site.cluster.start()
     const env = site.cluster.env(site.host)
@@ -43,7 +44,7 @@ class Site {
     }
     const options = { meta: site.cluster.metas.map(({ address }) => address), chunkBytes }
     const process = () => ({ kind: 'gateway', id: 'g1', machine: unnamedMachine(machine) }) as const
-    site.gateway = createClient({ ...env, net: { ...env.net, open } }, { ...options, process })
+    site.gateway = createClient({ ...env, net: { ...env.net, open } }, { ...options, process, isLinkFull })
     return site
   }
 
@@ -53,7 +54,7 @@ class Site {
     stream.send = (message) => {
       const { putBegin, putData } = message as Request
       if (putBegin) this.begun++
-      if (isLocal || (!putData && queue.length === 0)) return send(message)
+      if ((isLocal && !this.limitsLocal) || (!putData && queue.length === 0)) return send(message)
       queue.push({ bytes: putData?.data?.length ?? 0, send: () => send(message) })
       this.#queues.add(queue)
       this.#sendNext()
@@ -122,6 +123,29 @@ describe('puts over a full link', () => {
     })
   }
 
+  it('are relayed from the first chunk of a later burst, and a small put passes them', async () => {
+    const site = await Site.start()
+    await site.load(30)
+    await site.cluster.pass(120_000)
+    site.sentBytes = 0
+    const { world } = site.cluster
+    let smallMs = Number.NaN
+    world.after(2 * chunkMs, 'small put', undefined, () => {
+      const startMs = world.nowMs
+      void site.gateway.put('photos', 'small', 'text').then(() => (smallMs = world.nowMs - startMs))
+    })
+    await site.load(20)
+    expect(site.sentBytes / chunkBytes).to.be.within(20, 20.01)
+    expect(smallMs).to.be.below(3 * chunkMs)
+  })
+
+  it('are not relayed if the sends to the own machine are as slow, as on busy cores', async () => {
+    const site = await Site.start()
+    site.limitsLocal = true
+    await site.load(40)
+    expect(site.sentBytes / chunkBytes).to.equal(3 * 40)
+  })
+
   it('are sent to each node if the nodes cannot reach each other (rule 10)', async () => {
     const site = await Site.start()
     const [, second, third] = site.cluster.storages.map(({ host }) => host)
@@ -131,23 +155,29 @@ describe('puts over a full link', () => {
     await site.expectIntact()
   })
 
-  for (let seed = 1; seed <= 6; seed++) {
-    it(`go on within a second if a machine fails in the middle of a relay, with seed ${seed}`, async () => {
-      const [site, random] = [await Site.start(), new Seeded(seed)]
-      const { net, world, storages } = site.cluster
-      const lost = storages[seed % 3]!
-      const silence = (): void => {
-        for (const other of [site.host, ...storages.map(({ host }) => host)]) {
-          net.cut(other, lost.host)
-          net.cut(lost.host, other)
-        }
+  async function loadWithFault(seed: number, isLinkFull?: () => boolean): Promise<number> {
+    const [site, random] = [await Site.start('s1', isLinkFull), new Seeded(seed)]
+    const { net, world, storages } = site.cluster
+    const lost = storages[seed % 3]!
+    const silence = (): void => {
+      for (const other of [site.host, ...storages.map(({ host }) => host)]) {
+        net.cut(other, lost.host)
+        net.cut(lost.host, other)
       }
-      world.after(2000 + 1000 * random.unit(), 'fault', undefined, seed <= 3 ? silence : () => lost.crash())
-      const { durable, tookMs } = await site.load(60)
-      expect(Math.min(...durable)).to.equal(2)
-      // Without a relay, each put waits for two replicas of all that are in flight.
-      expect(Math.max(...tookMs)).to.be.below(2 * inFlight * chunkMs + 1000)
-      await site.expectIntact()
+    }
+    await site.load(inFlight)
+    world.after(1000 + 1000 * random.unit(), 'fault', undefined, seed <= 3 ? silence : () => lost.crash())
+    const { durable, tookMs } = await site.load(40)
+    expect(Math.min(...durable)).to.equal(2)
+    await site.expectIntact()
+    return Math.max(...tookMs)
+  }
+
+  for (let seed = 1; seed <= 6; seed++) {
+    it(`wait no longer than without a relay if a machine fails in the middle of one, with seed ${seed}`, async () => {
+      const directMs = await loadWithFault(seed, () => false)
+      // A relayed chunk takes one more hop.
+      expect(await loadWithFault(seed)).to.be.at.most(directMs + chunkMs)
     })
   }
 })

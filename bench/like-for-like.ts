@@ -1,8 +1,8 @@
 /**
  * The headline benchmark, with `holdfast server` and MinIO in the same layout: one process, or three machines with TLS.
  *
- * Usage: npm run bench -- like-for-like [--layout one,three] [--part rest,light,full,idle,links,ranges] [--before CHECKOUT]
- *   [--before-node NODE] [--rounds 3] [--seconds 3] [--warm 20] [--rest 60] [--idle 300] [--mbit 100,free]
+ * Usage: npm run bench -- like-for-like [--layout one,three] [--part rest,light,full,idle,links,ranges,coded,encrypted,keys]
+ *   [--before CHECKOUT] [--before-node NODE] [--rounds 3] [--seconds 3] [--warm 20] [--rest 60] [--idle 300] [--mbit 100,free]
  * bench/README.md describes the method.
  */
 

@@ -9,10 +9,10 @@ import type { Plan, Row } from './measure.ts'
 
 const objectBytes = 8 << 20
 const inFlight = 10
-const figures = ['MB/s', 'bytes sent for each', 'bytes written for each', 'bytes read for each'] as const
+export const figures = ['MB/s', 'bytes sent for each', 'bytes written for each', 'bytes read for each'] as const
 
 /** Sent by all hosts, written to their disks, and read from those. */
-function counters({ endpoints, pids }: S3Store): number[] {
+export function counters({ endpoints, pids }: S3Store): number[] {
   const io = Object.values(pids).map((pid) => readFileSync(`/proc/${pid}/io`, 'utf8'))
   const total = (field: RegExp): number => io.reduce((sum, text) => sum + Number(field.exec(text)?.[1]), 0)
   const sent = endpoints.reduce((sum, endpoint) => sum + bytesSentBy(endpoint), 0)

@@ -4,12 +4,14 @@ import { median, nowMs, pause, say } from '../lib/figures.ts'
 import { mebibytesOf } from '../lib/usage.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { type Cell, type CellFigures, CellRunner } from '../s3/cells.ts'
+import { codedIngest } from './coded.ts'
+import { ofEncrypted, ofManyKeys } from './everyday.ts'
 import { lightLoad, requestsPerSecond } from './light-load.ts'
 import { onLimitedLinks } from './links.ts'
 import { ofRanges } from './ranges.ts'
 import { cpuOfStore } from './stores.ts'
 
-export const parts = ['rest', 'light', 'full', 'idle', 'links', 'ranges'] as const
+export const parts = ['rest', 'light', 'full', 'idle', 'links', 'ranges', 'coded', 'encrypted', 'keys'] as const
 
 export interface Plan {
   readonly parts: ReadonlySet<(typeof parts)[number]>
@@ -119,6 +121,9 @@ const measurements = {
   idle: afterIdling,
   links: onLimitedLinks,
   ranges: ofRanges,
+  coded: codedIngest,
+  encrypted: ofEncrypted,
+  keys: ofManyKeys,
 }
 
 export async function measure(stores: readonly S3Store[], plan: Plan): Promise<Row[]> {

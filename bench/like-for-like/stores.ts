@@ -5,6 +5,7 @@ import { cpSync, mkdirSync, readFileSync } from 'node:fs'
 import { basename, delimiter, dirname, join } from 'node:path'
 import { connect } from '../../src/main/index.ts'
 import { readClusterFile } from '../../src/main/local/cluster-file.ts'
+import { pause } from '../lib/figures.ts'
 import { stopAtEnd } from '../lib/processes.ts'
 import { familyCpuOf, familyOf } from '../lib/usage.ts'
 import { Daemons } from '../peers/daemons.ts'
@@ -21,6 +22,11 @@ export interface Build {
   readonly bin: string
   /** The Node.js that runs it. */
   readonly node: string
+}
+
+export interface ComparedStore extends S3Store {
+  /** Makes the bucket's new objects use 4+2. MinIO does that for the storage class REDUCED_REDUNDANCY, and lacks this. */
+  readonly code?: (bucket: string) => Promise<{ untilCoded(): Promise<void> }>
 }
 
 interface Machine extends Host {
@@ -80,7 +86,20 @@ async function untilAllVote(daemons: Daemons, dir: string, members: number): Pro
   await store.close()
 }
 
-export async function startHoldfast(layout: Layout, directory: string, { bin, node }: Build): Promise<S3Store> {
+async function code(dir: string, bucket: string): Promise<{ untilCoded(): Promise<void> }> {
+  const store = await connect({ dir })
+  stopAtEnd(() => store.close())
+  await store.erasure.set(bucket, '4+2', { afterMs: 0 })
+  const untilCoded = async (): Promise<void> => {
+    for (; ; await pause(250)) {
+      const { pendingBytes, isComplete, buckets } = await store.erasure.status(bucket)
+      if (isComplete && pendingBytes === 0 && buckets[0]?.queued === undefined) return
+    }
+  }
+  return { untilCoded }
+}
+
+export async function startHoldfast(layout: Layout, directory: string, { bin, node }: Build): Promise<ComparedStore> {
   const machines = machinesOf(layout, directory)
   const [first] = machines
   const daemons = new Daemons(directory, { PATH: [dirname(node), process.env['PATH']].join(delimiter) })
@@ -100,7 +119,8 @@ export async function startHoldfast(layout: Layout, directory: string, { bin, no
   if (layout === 'one') return await serving(daemons, machines, { ...key, endpoints })
   await untilAllVote(daemons, first.data, machines.length)
   const ca = readFileSync(readClusterFile(first.data)?.security?.ca ?? '', 'utf8')
-  return await serving(daemons, machines, { ...key, endpoints, ca })
+  const store = await serving(daemons, machines, { ...key, endpoints, ca })
+  return Object.assign(store, { code: (bucket: string) => code(first.data, bucket) })
 }
 
 /** One self-signed certificate for all machines, in the files that MinIO reads. Resolves with its PEM. */
@@ -122,7 +142,12 @@ async function writeCertificate(daemons: Daemons, certs: string, machines: reado
 export async function startMinio(layout: Layout, directory: string): Promise<S3Store> {
   const machines = machinesOf(layout, directory)
   // An empty storage class selects MinIO's default erasure code.
-  const daemons = new Daemons(directory, { ...minioEnv(key), MINIO_STORAGE_CLASS_STANDARD: '' })
+  const daemons = new Daemons(directory, {
+    ...minioEnv(key),
+    MINIO_STORAGE_CLASS_STANDARD: '',
+    MINIO_STORAGE_CLASS_RRS: layout === 'one' ? '' : 'EC:2',
+    MINIO_KMS_SECRET_KEY: `bench:${randomBytes(32).toString('base64')}`,
+  })
   const certs = join(directory, 'certs')
   const ca = layout === 'one' ? undefined : await writeCertificate(daemons, certs, machines)
   const drives = machines.flatMap(({ address, disks }) =>

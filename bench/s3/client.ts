@@ -1,5 +1,6 @@
 /** The benchmark's client of one bucket. It is the same for every store. */
 
+import { hash } from 'node:crypto'
 import { type IncomingMessage, request } from 'node:http'
 import { request as requestTls } from 'node:https'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -42,6 +43,7 @@ export class Client {
   /** Sends a request whose answer is XML or empty. Rejects unless the status is 200. */
   async call(method: string, target: string, body = '', host = this.#endpoints[0] ?? ''): Promise<string> {
     const headers = this.#signer.headers(method, host, target)
+    if (body !== '') headers['content-md5'] = hash('md5', body, 'base64')
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const [send, scheme] = this.#ca === undefined ? [request, 'http'] : [requestTls, 'https']
       send(
@@ -84,8 +86,14 @@ export class Client {
   }
 
   /** Stores `count` new objects below `prefix`. */
-  async fill(prefix: string, count: number, bytes: number, inFlight: number): Promise<StoredObject[]> {
-    const objects = Array.from({ length: count }, (_, number) => newObject(prefix, number, bytes))
+  fill(prefix: string, count: number, bytes: number, inFlight: number): Promise<StoredObject[]> {
+    return this.putAll(
+      Array.from({ length: count }, (_, number) => newObject(prefix, number, bytes)),
+      inFlight,
+    )
+  }
+
+  async putAll(objects: StoredObject[], inFlight: number): Promise<StoredObject[]> {
     const queue = objects.values()
     const putAll = async (connection: Connection): Promise<void> => {
       for (const { path, payload } of queue) await connection.put(path, payload)
@@ -121,6 +129,13 @@ export class Client {
       for (const { path, payload } of queue) await connection.get(path, payload)
     }
     await this.connected(inFlight, (connections) => Promise.all(connections.map(getAll)))
+  }
+
+  /** One DeleteObjects request, so at most 1,000 keys. They must need no escaping. */
+  async deleteAll(keys: readonly string[]): Promise<void> {
+    const list = keys.map((key) => `<Object><Key>${key}</Key></Object>`).join('')
+    const answer = await this.call('POST', `${bucketPath}?delete=`, `<Delete><Quiet>true</Quiet>${list}</Delete>`)
+    if (answer.includes('<Error>')) throw new Error(`a delete has failed: ${answer.slice(0, 500)}`)
   }
 
   /** All keys below `prefix`, by ListObjectsV2 in pages of 1,000. */

@@ -33,9 +33,12 @@ function currentDate(): string {
 export class Signer {
   readonly #key: SigningKey
   readonly #service: 's3' | 'sts'
+  readonly #further: readonly [string, string][]
   #derived: { readonly day: string; readonly scope: string; readonly key: Buffer } | undefined
 
-  constructor(key: SigningKey, service: 's3' | 'sts' = 's3') {
+  /** `further` headers go with each request. Their names must be in order, and sort after `x-amz-security-token`. */
+  constructor(key: SigningKey, service: 's3' | 'sts' = 's3', further: Readonly<Record<string, string>> = {}) {
+    this.#further = Object.entries(further)
     this.#key = key
     this.#service = service
   }
@@ -59,6 +62,11 @@ export class Signer {
       headers['x-amz-security-token'] = sessionToken
       signed += `x-amz-security-token:${sessionToken}\n`
       names += ';x-amz-security-token'
+    }
+    for (const [name, value] of this.#further) {
+      headers[name] = value
+      signed += `${name}:${value}\n`
+      names += `;${name}`
     }
     const [path, query = ''] = target.split('?')
     const request = hash('sha256', `${method}\n${path}\n${query}\n${signed}\n${names}\n${payload}`)

@@ -44,17 +44,9 @@ export function laneFrame(request: number | undefined, bytes: Uint8Array): LaneF
 
 /** Writes a head at `at`: kind u8, length u24le, request u64le. */
 export function putHead(out: Buffer, at: number, kind: number, length: number, request = 0): void {
-  putWord(out, at, kind + length * 256)
-  putWord(out, at + 4, request)
-  putWord(out, at + 8, Math.floor(request / 2 ** 32))
-}
-
-/** Buffer's own methods spend more time on checking their arguments. */
-function putWord(out: Uint8Array, at: number, value: number): void {
-  out[at] = value
-  out[at + 1] = value >>> 8
-  out[at + 2] = value >>> 16
-  out[at + 3] = value >>> 24
+  out.writeUInt32LE(kind + length * 256, at)
+  out.writeUInt32LE(request >>> 0, at + 4)
+  out.writeUInt32LE(Math.floor(request / 2 ** 32) >>> 0, at + 8)
 }
 
 export interface FrameEvents {
@@ -74,7 +66,6 @@ export interface FrameEvents {
  * buffers, and equals HTTP/2's default window. Larger reads measured no faster.
  */
 const shared = Buffer.allocUnsafeSlow(64 * 1024)
-const sharedView = new DataView(shared.buffer)
 /** A large frame is usually followed by another, so read little more than its header here and the rest directly. */
 const sharedShort = shared.subarray(0, 4096)
 /** Smaller remainders are copied, because a separate read would cost more. */
@@ -133,7 +124,7 @@ export class FrameReader {
   /** Call after the socket has read `count` bytes into the buffer from `next`. */
   got(count: number): void {
     if (!this.#direct || this.#over) {
-      if (!this.#takeLoneMessage(count)) this.take(shared.subarray(0, count))
+      this.take(shared.subarray(0, count))
       return
     }
     this.#arrivedBytes += count
@@ -146,20 +137,6 @@ export class FrameReader {
     } finally {
       this.#delivering = false
     }
-  }
-
-  /** Most reads hold exactly one short message, which needs none of the parser's state. False for any other read. */
-  #takeLoneMessage(count: number): boolean {
-    const length = count - headBytes
-    const isBetweenFrames = this.#kind === 0 && this.#headFilled === 0 && this.#held === undefined
-    if (!isBetweenFrames || this.#paused || this.#over || length < 0 || length >= directBytesMin) return false
-    if (sharedView.getUint32(0, true) !== kinds.message + length * 256) return false
-    const bytes = Buffer.allocUnsafe(length)
-    bytes.set(new Uint8Array(sharedView.buffer, headBytes, length))
-    this.#arrivedBytes += count
-    this.#afterLarge = false
-    this.#events.frame(laneFrame(undefined, this.#partial === undefined ? plain(bytes) : bytes))
-    return true
   }
 
   /** Processes bytes from any buffer. The caller may reuse the buffer afterwards. */

@@ -8,7 +8,6 @@
 import type { Socket } from 'node:net'
 import type { StoreError } from '../../model/errors.ts'
 import type { DuplexCodec, FrameStream } from '../net/duplex.ts'
-import { writeNow } from '../net/sockets.ts'
 import { limitTlsWrites } from '../net/tls-writes.ts'
 import { limits } from '../../model/limits.ts'
 import type { BulkCodec, Method } from '../../ports/net.ts'
@@ -142,15 +141,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     if (this.#dropped || socket === undefined) return
     this.#queue = []
     const pieces = encodeFrames(queue, this.#ending)
-    let last = pieces.pop()
-    if (last !== undefined && pieces.length === 0 && !this.#ending) {
-      const written = writeNow(socket, last)
-      if (written === last.length) {
-        for (const { callback } of queue) callback(undefined)
-        return
-      }
-      if (written > 0) last = last.subarray(written)
-    }
+    const last = pieces.pop()
     if (pieces.length > 0) socket.cork()
     for (const piece of pieces) socket.write(piece)
     if (last !== undefined) {

@@ -5,7 +5,6 @@
  * which cost one more copy.
  */
 
-import { writeSync } from 'node:fs'
 import { Socket, type SocketConstructorOpts } from 'node:net'
 
 /** Closes a connection with a TCP reset. `tcp` is the socket under `socket`, because a TLS socket cannot send one. */
@@ -28,22 +27,8 @@ export interface SocketReader {
 }
 
 interface Internals {
-  _handle?: { readonly fd?: number; useUserBuffer?(buffer: Buffer): void } | null
+  _handle?: { useUserBuffer?(buffer: Buffer): void } | null
   [field: symbol]: unknown
-}
-
-/**
- * Writes as much as the kernel takes at once, without the queue, request and callback of a stream. Returns the count, which
- * is 0 with TLS or behind earlier writes. The caller passes the rest to `socket.write`, which also reports any error.
- */
-export function writeNow(socket: Socket, bytes: Uint8Array): number {
-  if ('encrypted' in socket || socket.writableLength > 0) return 0
-  const fd = (socket as unknown as Internals)._handle?.fd ?? -1
-  try {
-    return fd < 0 ? 0 : writeSync(fd, bytes)
-  } catch {
-    return 0
-  }
 }
 
 /** Makes an open connection read into the buffers of `reader`. Returns the socket to use from now on. */

@@ -5,7 +5,6 @@
  * at which the call was authorized, so a right that is taken away during the call ends it too.
  */
 
-import { shortLived } from '../../base/async/short-lived.ts'
 import { emptyBytes } from '../../base/bytes.ts'
 import { type CapabilityKind, type IdRange, rangesOf } from '../../core/capability/format.ts'
 import { capabilityLifeMs } from '../../core/capability/keys.ts'
@@ -113,10 +112,10 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
     openObject: (request, ticket, caller) => {
       const { principal, sendUnconfirmed } = caller
       if (sendUnconfirmed !== undefined && principal.kind === 'node') {
-        caller.sendUnconfirmed = shortLived((page) => {
+        caller.sendUnconfirmed = (page) => {
           allowFirst(page, principal)
           sendUnconfirmed(page)
-        })
+        }
       }
       return openObject(request, ticket, caller)
     },

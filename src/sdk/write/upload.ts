@@ -9,7 +9,6 @@
  * before the caller commits. The chunks of a failed upload are given up with its ids (leases.ts).
  */
 
-import { shortLived } from '../../base/async/short-lived.ts'
 import { LightSignal } from '../../base/async/light-signal.ts'
 import { toHex } from '../../base/bytes.ts'
 import { blockSumsOf, chunkRoot } from '../../core/chunk/sums.ts'
@@ -407,10 +406,10 @@ export class Upload {
         else timer = clock.after(Math.min(leftMs, stragglerCheckMs), check)
       }
       let timer = clock.after(stragglerCheckMs, check)
-      this.#onQuiet = shortLived(() => {
+      this.#onQuiet = () => {
         timer.cancel()
         resolve()
-      })
+      }
     })
   }
 

@@ -52,21 +52,6 @@ describe('the lane on a Unix socket', () => {
     assert.match(calls[0]?.peer ?? '', /^127\.0\.0\.1:[1-9]/)
   })
 
-  it('keeps short messages whole and in order when they overflow the buffer of the socket', async () => {
-    const held = hold(network.client(gateway), (await serve()).address, methodOf('frequent'))
-    await held.echo()
-    const sent = Array.from({ length: 400 }, (_, at) => Buffer.alloc(7001, at))
-    const received: Uint8Array[] = []
-    held.stream.onMessage((bytes) => received.push(bytes))
-    for (const [at, bytes] of sent.entries()) {
-      held.stream.send(bytes)
-      if (at % 100 === 99) await new Promise(setImmediate)
-    }
-    held.stream.end()
-    assert.equal(await held.closed, undefined)
-    assert.ok(Buffer.concat(received).equals(Buffer.concat(sent)))
-  })
-
   it('is not for a client without a certificate', async () => {
     assert.equal(await carrier((await serve()).address, { ca: gateway.ca, own: undefined }), 'tcp')
   })

@@ -50,6 +50,7 @@ import { PutLimiter } from './write/put-limiter.ts'
 import { Scope, sleep, within } from './call/scope.ts'
 import { Traces } from './call/trace.ts'
 import type { Store } from './api/types.ts'
+import { ReadPace } from './write/replicas/read-pace.ts'
 import { stragglerMs, WritePolicy } from './write/replicas/write-policy.ts'
 import type { VolumeTuning } from './volumes/engine/tuning.ts'
 import { FreeingCommits } from './volumes/freeing-commits.ts'
@@ -163,6 +164,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
       uploads: streams,
       pulls: second,
       isLocal: localityOf(options, placements),
+      pace: new ReadPace(env.clock),
       isFull: options.isLinkFull,
     },
     version: new ClusterVersion(meta),

@@ -29,6 +29,8 @@ export interface PutFields {
   /** Those of the lease. The put renews them when the node asks for that. */
   readonly capabilities?: Capabilities | undefined
   readonly freesSpace?: boolean | undefined
+  /** The link is full, so the put uses one of the further streams. */
+  readonly isBulk?: boolean | undefined
   /** The node pulls the chunk from `source`, and the put has no bytes. */
   readonly pull?: { readonly source: Target; readonly length: number }
 }
@@ -76,6 +78,11 @@ export interface RunningPut {
 }
 
 const idleMs = 60_000
+/**
+ * The further streams to a node on a full link. Small requests keep the first one to themselves. One TCP connection
+ * would also get only a part of the link, because incoming uploads delay its acknowledgements.
+ */
+const bulkSuffixes = [' 1', ' 2', ' 3']
 
 /** One operation. It tries the node's addresses until one is reachable. */
 abstract class NodeOperation implements Operation {
@@ -86,6 +93,7 @@ abstract class NodeOperation implements Operation {
   #request = 0
   #tried = 0
   protected cancelled = false
+  protected isBulk = false
 
   constructor(streams: ChunkStreams, target: Target, receiver: { failed(error: StoreError): void }) {
     this.#streams = streams
@@ -101,7 +109,7 @@ abstract class NodeOperation implements Operation {
   start(): this {
     this.#tried++
     try {
-      this.#link = this.#streams.linkOf(this.#target)
+      this.#link = this.#streams.linkOf(this.#target, this.isBulk)
       this.#request = this.send(this.#link)
     } catch (error) {
       const failure = asStoreError(error, `use storage node ${this.#target.node}`)
@@ -190,6 +198,7 @@ class PutOperation extends NodeOperation implements RunningPut {
   constructor(streams: ChunkStreams, target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver) {
     super(streams, target, receiver)
     this.#clock = streams.clock
+    this.isBulk = fields.isBulk === true && fields.pull === undefined
     // Between sites, nothing is sent twice anyway.
     this.#wantsProgress = (fields.pull?.length ?? bytes.length) >= largePutBytes && streams.pacedReads === undefined
     this.#target = target
@@ -218,7 +227,7 @@ class PutOperation extends NodeOperation implements RunningPut {
   protected send(link: NodeLink): number {
     const request = link.put(this.#announcement(), this.#bytes, this)
     const kind = this.#fields.pull ? 'pull' : this.#wantsProgress ? 'large' : 'small'
-    this.#transfer = link.transfers.add(request, kind, this.#bytes.length)
+    this.#transfer = link.transfers.add(request, kind, this.#bytes.length, this.isBulk && kind === 'large')
     return request
   }
 
@@ -322,7 +331,7 @@ export class ChunkStreams {
       () => idleMs,
       (link) => {
         link.close()
-        if (this.#links.get(link.address) === link) this.#links.delete(link.address)
+        for (const [key, one] of this.#links) if (one === link) this.#links.delete(key)
       },
     )
   }
@@ -332,10 +341,19 @@ export class ChunkStreams {
     return this.#speeds.get(node)?.msPerByte ?? 0
   }
 
-  /** When a put of `bytes` would have arrived, behind those that are on their way. */
-  arrivalMs(target: Target, bytes: number): number {
-    const queuedBytes = this.#links.get(this.addressOf(target))?.transfers.queuedBytes ?? 0
-    return (queuedBytes + bytes) * this.msPerByte(target)
+  /** Of the large puts that have not reached the target's node. */
+  queuedBytes(target: Target): number {
+    const address = this.addressOf(target)
+    return ['', ...bulkSuffixes].reduce((sum, suffix) => sum + this.#queuedOn(address + suffix), 0)
+  }
+
+  #queuedOn(key: string): number {
+    return this.#links.get(key)?.transfers.queuedBytes ?? 0
+  }
+
+  #emptiestBulkKey(address: string): string {
+    const keys = bulkSuffixes.map((suffix) => address + suffix)
+    return keys.reduce((best, key) => (this.#queuedOn(key) < this.#queuedOn(best) ? key : best))
   }
 
   /** The node's current address; empty when it has none. */
@@ -346,19 +364,21 @@ export class ChunkStreams {
     return address ?? ''
   }
 
-  linkOf(target: Target): NodeLink {
+  linkOf(target: Target, isBulk = false): NodeLink {
     if (this.#closed) throw new StoreError('CANCELLED', 'the connection was closed by the caller')
     const address = this.addressOf(target)
     if (address === '') {
       throw new StoreError('UNAVAILABLE', `storage node ${target.node} has no address: wait until it registers again`)
     }
-    const known = this.#links.get(address)
+    const key = isBulk ? this.#emptiestBulkKey(address) : address
+    const known = this.#links.get(key)
     known?.closeIfStale()
     if (known?.takesOperations === true) return known
     const speed = this.#speeds.get(target.node) ?? new LinkSpeed()
     this.#speeds.set(target.node, speed)
     const link = new NodeLink(this.#env, address, this.#idle, this.#wan, speed)
-    this.#links.set(address, link)
+    if (isBulk) link.shortenFrames()
+    this.#links.set(key, link)
     return link
   }
 

@@ -25,6 +25,7 @@ import { answerMs, type PutAnnounced, SendQueue } from './send-queue.ts'
 import { LinkSpeed, Transfers } from './transfers.ts'
 
 const stallMs = 3_000
+const shortFrameBytes = 128 * 1024
 /** An unused link is not used again if its last requests have had no reply for this long. TCP may be in a long backoff. */
 const unansweredMs = 1_500
 /**
@@ -209,6 +210,11 @@ export class NodeLink {
   /** Records that the node accepts small chunks inline in PutBegin. */
   joinPuts(): void {
     this.#puts.joins = true
+  }
+
+  /** A node reports progress for each frame, and a whole one may take longer on a full link than the client waits. */
+  shortenFrames(): void {
+    this.#puts.frameBytes = shortFrameBytes
   }
 
   /** Sends a get and returns its request id. Gets are small and frequent, so they have no promise or timer. */

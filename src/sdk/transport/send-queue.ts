@@ -49,6 +49,7 @@ export class SendQueue {
   #writable = true
   /** The node accepts small chunks inline in PutBegin. */
   joins = false
+  frameBytes: number = limits.frameBytes
 
   /** `send` returns false when the stream is full, until `drained`. `late` is called for a put that times out. */
   constructor(
@@ -125,7 +126,7 @@ export class SendQueue {
         this.#begin(head)
       } else {
         const left = head.bytes.length - head.at
-        const end = head.at + (this.#paced?.next(left) ?? Math.min(limits.frameBytes, left))
+        const end = head.at + (this.#paced?.next(left) ?? Math.min(this.frameBytes, left))
         if (end === head.at) return
         const data = head.bytes.subarray(head.at, end)
         head.at = end

@@ -30,18 +30,21 @@ interface OpenTransfer {
 
 export const noTransfer: Transfer = { untilMs: Number.NEGATIVE_INFINITY }
 
-/** How fast the recent large puts have reached one address. It outlives the streams, so a burst after a pause knows it. */
+/** How fast the recent large puts have reached one node. It outlives the streams, so a burst after a pause knows it. */
 export class LinkSpeed {
   #ms = 0
   #bytes = 0
+  #arrivedMs = Number.NEGATIVE_INFINITY
 
   /** 0 before the first put. */
   get msPerByte(): number {
     return this.#bytes === 0 ? 0 : this.#ms / this.#bytes
   }
 
-  observe(bytes: number, ms: number): void {
-    this.#ms = 0.75 * this.#ms + ms
+  /** Puts overlap, so each counts from the arrival before it. */
+  arrived(bytes: number, beganMs: number, nowMs: number): void {
+    this.#ms = 0.75 * this.#ms + nowMs - Math.max(beganMs, this.#arrivedMs)
+    this.#arrivedMs = nowMs
     this.#bytes = 0.75 * this.#bytes + bytes
   }
 }
@@ -51,7 +54,7 @@ export class Transfers {
   readonly #clock: Clock
   /** The puts that are not known to have arrived, by request, in the order of their bytes. */
   readonly #open = new Map<number, OpenTransfer>()
-  #arrivedMs = Number.NEGATIVE_INFINITY
+  #hasReported = false
 
   constructor(clock: Clock, speed: LinkSpeed) {
     this.#speed = speed
@@ -65,13 +68,15 @@ export class Transfers {
     return sum
   }
 
-  add(request: number, kind: OpenTransfer['kind'], bytes: number): Transfer {
+  /** `isBulk`: the link is known to be full, so the first report takes a while. */
+  add(request: number, kind: OpenTransfer['kind'], bytes: number, isBulk: boolean): Transfer {
     if (kind === 'small' && this.#open.size === 0) return noTransfer
     const [ahead = noTransfer] = this.#open.values()
     const beganMs = this.#clock.monotonicMs()
-    const untilMs = kind === 'pull' ? beganMs + reportGapMs : ahead.untilMs
-    const dueMs =
-      kind === 'large' ? (ahead.dueMs ?? beganMs + reportGapMs + 2 * observedDelayMs(this.#clock)) : undefined
+    // The handshake of a new stream takes several round trips.
+    const firstReportMs = beganMs + (this.#hasReported ? 1 : 2) * reportGapMs + 2 * observedDelayMs(this.#clock)
+    const dueMs = isBulk ? (ahead.dueMs ?? firstReportMs) : undefined
+    const untilMs = kind === 'pull' ? beganMs + reportGapMs : (dueMs ?? ahead.untilMs)
     const transfer = { kind, bytes, beganMs, untilMs, dueMs }
     this.#open.set(request, transfer)
     return transfer
@@ -80,15 +85,13 @@ export class Transfers {
   progressed(request: number, isComplete: boolean): void {
     const nowMs = this.#clock.monotonicMs()
     const delayMs = 2 * observedDelayMs(this.#clock)
+    this.#hasReported = true
     const reported = this.#open.get(request)
     if (reported?.kind === 'pull') {
       reported.untilMs = nowMs + reportGapMs + delayMs
       return
     }
-    if (reported !== undefined && isComplete) {
-      this.#speed.observe(reported.bytes, nowMs - Math.max(reported.beganMs, this.#arrivedMs))
-      this.#arrivedMs = nowMs
-    }
+    if (reported !== undefined && isComplete) this.#speed.arrived(reported.bytes, reported.beganMs, nowMs)
     let hasArrived = true
     for (const [one, transfer] of this.#open) {
       if (transfer.kind === 'pull') continue

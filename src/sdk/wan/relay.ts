@@ -21,6 +21,8 @@ export interface RelayDeps {
   /** Disks that have not acknowledged their latest put. They get the bytes last, and a pull shows their recovery. */
   readonly suspects: Set<number>
   readonly onNotPulled?: () => void
+  /** A target has stored the bytes that the client began to send then. */
+  readonly onUploaded?: (beganMs: number) => void
 }
 
 interface RelayReceiver extends Required<Omit<PutReceiver, 'notPulled'>> {
@@ -105,6 +107,8 @@ export class ChunkRelay {
     }
     // A running put or pull may yield a source.
     if (waiting.length < this.#puts.size) return
+    const queuedBytes = ({ target }: RelayedPut): number => this.#deps.uploads.queuedBytes(target)
+    if (this.#only !== undefined) waiting.sort((a, b) => queuedBytes(a) - queuedBytes(b))
     const next = waiting.find((put) => !this.#isSuspect(put)) ?? waiting[0]
     if (next === undefined) return
     next.needsBytes = true
@@ -122,6 +126,7 @@ export class ChunkRelay {
   #send(put: RelayedPut, source: Target | undefined): void {
     const { uploads, pulls, suspects } = this.#deps
     const { target, fields, bytes, receiver } = put
+    const beganMs = this.#deps.clock.monotonicMs()
     const notPulled = (): void => {
       this.#deps.onNotPulled?.()
       put.running = undefined
@@ -132,6 +137,7 @@ export class ChunkRelay {
       stored: (done) => {
         this.#remove(put)
         suspects.delete(target.disk)
+        if (source === undefined) this.#deps.onUploaded?.(beganMs)
         if (done.pulls) this.#sources.push(target)
         this.#advance()
         receiver.stored(done)
@@ -152,7 +158,7 @@ export class ChunkRelay {
     receiver.started()
     put.running =
       source === undefined
-        ? uploads.put(target, fields, bytes, events)
+        ? uploads.put(target, this.#only ? { ...fields, isBulk: true } : fields, bytes, events)
         : pulls.put(
             target,
             { ...fields, blockSums: emptyBytes, pull: { source, length: bytes.length } },

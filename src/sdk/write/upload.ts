@@ -33,6 +33,7 @@ import type { PutLimiter } from './put-limiter.ts'
 import { Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import { type ChunkRef, restoreStaged } from './staged-copies.ts'
 import type { Trace } from '../call/trace.ts'
+import { largePutBytes } from '../transport/transfers.ts'
 import type { Body } from '../api/types.ts'
 import { stragglerMs } from './replicas/write-policy.ts'
 
@@ -235,6 +236,9 @@ export class Upload {
     const part = source.isHeldByCaller && this.#options.concern === 'all' ? heldByCallerPart : 1
     for (let bytes = 0; ; ) {
       throwIfAborted(this.#scope.signal)
+      const pace = source.isHeldByCaller ? undefined : this.#deps.busyLink?.pace
+      const nextBytes = Math.min(this.#deps.chunkBytes, (size ?? 0) - bytes)
+      if (pace?.isActive === true && nextBytes >= largePutBytes) await pace.wait(nextBytes, this.#scope.signal)
       this.#turn.readingMs = this.#deps.env.clock.monotonicMs()
       // Bytes in memory cannot keep the put waiting.
       const next = source.next()

@@ -29,7 +29,7 @@ const pullsPerSource = 16
 /** Within a site, a client asks for the shorter interval, because its commit waits for a pull that goes on. */
 const progressMs = { usual: 1_000, wanted: 200 }
 /** Such a client has the bytes, and sends them itself. Until then the pull holds a write buffer, and the put waits. */
-const wantedTimeoutMs = 1_000
+const wantedTimeoutMs = 2_000
 
 interface PullPlan extends PutPlan {
   readonly trace: number

@@ -9,13 +9,14 @@
  */
 
 import { majority } from '../../../model/limits.ts'
-import type { ChunkStreams } from '../../transport/chunk-streams.ts'
 import type { Target } from '../../transport/target.ts'
 import { largePutBytes } from '../../transport/transfers.ts'
 import { ChunkRelay, type RelayDeps } from '../../wan/relay.ts'
+import type { ReadPace } from './read-pace.ts'
 
 export interface BusyLink extends RelayDeps {
   readonly isLocal: (target: Target) => boolean
+  readonly pace: ReadPace
   /** In monotonic time. Set after a failed pull, because the nodes may not reach each other. */
   pausedUntilMs?: number
   /** The simulator's links are never full, so it decides instead. */
@@ -26,7 +27,7 @@ export interface BusyLink extends RelayDeps {
 const queuedMs = { compared: 50, alone: 250 }
 /** On busy cores, TLS makes a send to another machine up to twice as slow as a local one. */
 const slowerMin = 4
-const pauseMs = 30_000
+const pauseMs = 10_000
 
 function isFull(link: BusyLink, targets: readonly Target[], bytes: number): boolean {
   const { clock, uploads, isLocal, pausedUntilMs = 0 } = link
@@ -36,15 +37,9 @@ function isFull(link: BusyLink, targets: readonly Target[], bytes: number): bool
   return targets.some(
     (target) =>
       uploads.msPerByte(target) > slowerMin * localMs &&
-      uploads.arrivalMs(target, bytes) >= (local === undefined ? queuedMs.alone : queuedMs.compared),
+      (uploads.queuedBytes(target) + bytes) * uploads.msPerByte(target) >=
+        (local === undefined ? queuedMs.alone : queuedMs.compared),
   )
-}
-
-/** The second connection, for a small chunk that would wait behind large ones. */
-export function bypassOf(link: BusyLink | undefined, target: Target, bytes: number): ChunkStreams | undefined {
-  return link !== undefined && bytes < largePutBytes && link.uploads.arrivalMs(target, 0) >= queuedMs.compared
-    ? link.pulls
-    : undefined
 }
 
 /** Undefined if all targets get the bytes from the client. */
@@ -53,12 +48,16 @@ export function relayOver(
   targets: readonly Target[],
   bytes: number,
 ): ChunkRelay | undefined {
-  if (link === undefined || !(link.isFull?.() ?? isFull(link, targets, bytes))) return undefined
+  if (link === undefined) return undefined
+  if (bytes >= largePutBytes) link.pace.isActive = false
+  if (!(link.isFull?.() ?? isFull(link, targets, bytes))) return undefined
   const remote = targets.filter((target) => !link.isLocal(target))
   const needed = majority(targets.length) - (targets.length - remote.length)
   // The relay sends the bytes to one of its targets.
   const relayed = remote.slice(Math.max(0, needed - 1))
   if (relayed.length < 2) return undefined
   const onNotPulled = (): void => void (link.pausedUntilMs = link.clock.monotonicMs() + pauseMs)
-  return new ChunkRelay({ ...link, onNotPulled }, new Set(relayed.map(({ disk }) => disk)))
+  const onUploaded = (beganMs: number): void => link.pace.speed.arrived(bytes, beganMs, link.clock.monotonicMs())
+  link.pace.isActive = true
+  return new ChunkRelay({ ...link, onNotPulled, onUploaded }, new Set(relayed.map(({ disk }) => disk)))
 }

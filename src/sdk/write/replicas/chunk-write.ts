@@ -24,7 +24,7 @@ import type { WriteConcern } from '../../../model/states.ts'
 import type { Env } from '../../../ports/env.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { type Capabilities, isUntrusted } from '../../transport/capabilities.ts'
-import { type BusyLink, bypassOf, relayOver } from './busy-link.ts'
+import { type BusyLink, relayOver } from './busy-link.ts'
 import type { ChunkStreams, PutFields, RunningPut } from '../../transport/chunk-streams.ts'
 import { fewZones, isMisaddressed, noPlacement } from './no-placement.ts'
 import { countZones, type Placements, shortageWaitMs } from '../placements.ts'
@@ -284,8 +284,7 @@ export class ChunkWrite implements WatchedWrite {
 
   #send(copy: PendingReplica): void {
     copy.tries++
-    const route = this.#relay ?? bypassOf(this.#deps.busyLink, copy.target, this.length) ?? this.#deps.streams
-    const put = route.put(copy.target, this.fields, this.#bytes, {
+    const put = (this.#relay ?? this.#deps.streams).put(copy.target, this.fields, this.#bytes, {
       started: () => {
         copy.askedMs = this.#deps.env.clock.monotonicMs()
       },

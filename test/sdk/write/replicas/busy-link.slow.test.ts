@@ -155,7 +155,7 @@ describe('puts over a full link', () => {
     await site.expectIntact()
   })
 
-  async function loadWithFault(seed: number, isLinkFull?: () => boolean): Promise<number> {
+  async function loadWithFault(seed: number, isLinkFull?: () => boolean): Promise<{ meanMs: number; worstMs: number }> {
     const [site, random] = [await Site.start('s1', isLinkFull), new Seeded(seed)]
     const { net, world, storages } = site.cluster
     const lost = storages[seed % 3]!
@@ -170,14 +170,15 @@ describe('puts over a full link', () => {
     const { durable, tookMs } = await site.load(40)
     expect(Math.min(...durable)).to.equal(2)
     await site.expectIntact()
-    return Math.max(...tookMs)
+    return { meanMs: tookMs.reduce((sum, ms) => sum + ms) / tookMs.length, worstMs: Math.max(...tookMs) }
   }
 
   for (let seed = 1; seed <= 6; seed++) {
-    it(`wait no longer than without a relay if a machine fails in the middle of one, with seed ${seed}`, async () => {
-      const directMs = await loadWithFault(seed, () => false)
-      // A relayed chunk takes one more hop.
-      expect(await loadWithFault(seed)).to.be.at.most(directMs + chunkMs)
+    it(`take less time than without a relay if a machine fails in the middle of one, with seed ${seed}`, async () => {
+      const [direct, relayed] = [await loadWithFault(seed, () => false), await loadWithFault(seed)]
+      expect(relayed.meanMs).to.be.below(direct.meanMs)
+      // A commit may wait for a pull from the failed machine.
+      expect(relayed.worstMs).to.be.below(direct.worstMs + 1000)
     })
   }
 })

@@ -2,6 +2,7 @@
 
 import { createCipheriv, createDecipheriv, createHash, createHmac, hash, hkdfSync, timingSafeEqual } from 'node:crypto'
 import type { Crypto } from '../../ports/security/crypto.ts'
+import { discard } from '../../wire/byte-pool.ts'
 
 const tagBytes = 16
 const blockBytes = 64
@@ -36,7 +37,10 @@ export const nodeCrypto: Crypto = {
   equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
   encrypt: (key, nonce, plain, associated) => {
     const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(associated)
-    return Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()])
+    const text = cipher.update(plain)
+    const sealed = Buffer.concat([text, cipher.final(), cipher.getAuthTag()])
+    discard(text)
+    return sealed
   },
   decrypt: (key, nonce, sealed, associated) => {
     if (sealed.length < tagBytes) return undefined

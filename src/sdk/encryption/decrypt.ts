@@ -4,7 +4,7 @@ import { plainBlockBytes } from '../../core/object/encrypted-size.ts'
 import { BlockDecryptor, type Cipher } from '../../core/object/encryption.ts'
 import { type ChunkSlice, sliceOfChunk, type Span } from '../../core/object/range.ts'
 import { limits } from '../../model/limits.ts'
-import { pieceMemory } from '../../wire/byte-pool.ts'
+import { discard, pieceMemory } from '../../wire/byte-pool.ts'
 
 export interface ObjectKey {
   readonly cipher: Cipher
@@ -23,29 +23,39 @@ export function blocksOfSlice({ from, to }: ChunkSlice, storedBytes: number): Ch
   }
 }
 
-/** Cuts `length` bytes into blocks. Each is valid until the next is requested. */
-async function* blocksOf(pieces: AsyncIterable<Uint8Array>, length: number): AsyncGenerator<Uint8Array, void, void> {
-  let left = length
+/** Cuts `length` bytes, which arrive in pieces, into blocks. */
+class BlockCutter {
+  #left: number
   /** A block that spans several pieces. */
-  let partial: Uint8Array | undefined
-  let filled = 0
-  for await (const piece of pieces) {
+  #partial: Uint8Array | undefined
+  #filled = 0
+
+  constructor(length: number) {
+    this.#left = length
+  }
+
+  /** The bytes of earlier pieces that have not been part of a block. */
+  get heldBytes(): number {
+    return this.#filled
+  }
+
+  /** Each block is valid until the next is requested. */
+  *blocksOf(piece: Uint8Array): Generator<Uint8Array, void, void> {
     for (let at = 0; at < piece.length; ) {
-      const blockBytes = Math.min(left, limits.blockBytes)
-      let block = piece.subarray(at, at + blockBytes - filled)
+      const blockBytes = Math.min(this.#left, limits.blockBytes)
+      let block = piece.subarray(at, at + blockBytes - this.#filled)
       at += block.length
       if (block.length < blockBytes) {
-        partial ??= new Uint8Array(limits.blockBytes)
-        partial.set(block, filled)
-        filled += block.length
-        if (filled < blockBytes) break
-        block = partial.subarray(0, blockBytes)
-        filled = 0
+        this.#partial ??= new Uint8Array(limits.blockBytes)
+        this.#partial.set(block, this.#filled)
+        this.#filled += block.length
+        if (this.#filled < blockBytes) return
+        block = this.#partial.subarray(0, blockBytes)
+        this.#filled = 0
       }
-      left -= blockBytes
+      this.#left -= blockBytes
       yield block
     }
-    pieceMemory.giveBack(piece)
   }
 }
 
@@ -64,11 +74,23 @@ export class SpanDecryptor {
   async *plain(pieces: AsyncIterable<Uint8Array>, length: number, at: number): AsyncGenerator<Uint8Array, void, void> {
     const { cipher, dataKey, size } = this.#key
     const blocks = (this.#blocks ??= new BlockDecryptor(cipher, dataKey, size, at))
-    for await (const block of blocksOf(pieces, length)) {
-      const offset = blocks.at
-      const plain = blocks.decrypt(block)
-      const wanted = sliceOfChunk(this.#span, offset, plain.length)
-      if (wanted !== undefined) yield plain.subarray(wanted.from, wanted.to)
+    const cutter = new BlockCutter(length)
+    for await (const piece of pieces) {
+      // One piece of plain text for each, because the consumer makes a system call for every piece.
+      const out = pieceMemory.take(cutter.heldBytes + piece.length)
+      let filled = 0
+      for (const block of cutter.blocksOf(piece)) {
+        const offset = blocks.at
+        const plain = blocks.decrypt(block)
+        const wanted = sliceOfChunk(this.#span, offset, plain.length)
+        if (wanted === undefined) continue
+        out.set(plain.subarray(wanted.from, wanted.to), filled)
+        filled += wanted.to - wanted.from
+        discard(plain)
+      }
+      pieceMemory.giveBack(piece)
+      if (filled > 0) yield out.subarray(0, filled)
+      else pieceMemory.giveBack(out)
     }
   }
 }

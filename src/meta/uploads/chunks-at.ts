@@ -1,8 +1,7 @@
 /** Finds the chunks at an offset of a multipart object in one call. Parallel downloads make one such call for each range. */
 
-import type { Schema } from '../../base/schema.ts'
 import type { PageChunk } from '../../core/meta/schema/records.ts'
-import { groupRecord, tableRecord, uploadKeys } from '../../core/meta/schema/upload-records.ts'
+import { groupRecord, type PartRecord, tableRecord, uploadKeys } from '../../core/meta/schema/upload-records.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { MetaPoints, MetaQueries } from '../state/queries.ts'
@@ -35,17 +34,23 @@ export async function placeOf(
   )
 }
 
-/** Decodes each record once. */
-function tablesOf({ records }: MetaPoints): Tables {
-  const known = new Map<number, unknown>()
-  const read = async <T>(slot: number, key: Uint8Array, schema: Schema<T>): Promise<T | undefined> => {
-    if (!known.has(slot)) known.set(slot, records.get(key, schema))
-    return known.get(slot) as T | undefined
+/** Enough for a few parallel downloads of the largest objects. */
+const groupsKeptMax = 256
+const keptGroups = new WeakMap<MetaPoints, Map<string, readonly PartRecord[]>>()
+
+/** The groups of a completed upload never change, and decoding one costs as much as the rest of the call. */
+function tablesOf(points: MetaPoints, id: string): Tables {
+  const table = points.records.get(uploadKeys.table(id), tableRecord)
+  const kept = keptGroups.get(points) ?? new Map<string, readonly PartRecord[]>()
+  keptGroups.set(points, kept)
+  const partGroup: Tables['partGroup'] = async (_id, group) => {
+    const name = `${id}/${group}`
+    const parts = kept.get(name) ?? points.records.get(uploadKeys.group(id, group), groupRecord)
+    if (kept.size >= groupsKeptMax && !kept.has(name)) kept.clear()
+    if (parts !== undefined) kept.set(name, parts)
+    return parts
   }
-  return {
-    partTable: (id) => read(-1, uploadKeys.table(id), tableRecord),
-    partGroup: (id, group) => read(group, uploadKeys.group(id, group), groupRecord),
-  }
+  return { partTable: async () => table, partGroup }
 }
 
 /** At most `count` chunks of one page. Like `placeOf` otherwise. */
@@ -55,7 +60,7 @@ export async function chunksAt(
   offset: number,
   count: number,
 ): Promise<{ place: ChunkPlace; chunks: readonly PageChunk[] } | undefined> {
-  const tables = tablesOf(points)
+  const tables = tablesOf(points, id)
   const storedPage: StoredPage =
     count > pointReadsMax ? queries.page : async (manifest, page) => points.page(manifest, page)
   const place = await placeOf(tables, storedPage, id, offset)

@@ -183,7 +183,8 @@ export function download(
   span: Span,
   options: CallLimits & StreamOptions,
 ): AsyncGenerator<Uint8Array, void, void> {
-  if (isSmallRead(opened, span)) return downloadSmall(begin, opened, span, options)
+  const only = onlySlice(opened, span)
+  if (only !== undefined && only.to - only.from <= partBytes) return downloadSmall(begin, only, options)
   const exit = new Exit()
   const bytes = downloadAhead(begin, opened, span, options, exit)
   forgotten.register(bytes, exit, exit)
@@ -201,19 +202,12 @@ export function download(
   return bytes
 }
 
-/** Within the first page, a span over several chunks reads them at once. Beyond it, the chunks are not known yet. */
-function isSmallRead(opened: OpenedManifest, span: Span): boolean {
-  if (opened.key !== undefined || span.start >= span.end || span.end - span.start > partBytes) return false
-  return opened.pages > 1 || onlySlice(opened, span) !== undefined
-}
-
 async function* downloadSmall(
   begin: () => Reading,
-  opened: OpenedManifest,
-  span: Span,
+  only: WantedSlice,
   options: CallLimits & StreamOptions,
 ): AsyncGenerator<Uint8Array, void, void> {
-  for (const piece of await downloadPart(begin(), opened, span, options)) {
+  for (const piece of await downloadPart(begin(), only, options)) {
     yield piece
     if (options.lend === true) pieceMemory.giveBack(piece)
   }
@@ -283,27 +277,14 @@ function readSlice(
 }
 
 /** Fast path for at most `partBytes`, which needs no budget and no read-ahead. */
-async function downloadPart(
-  deps: Reading,
-  opened: OpenedManifest,
-  span: Span,
-  callLimits: CallLimits,
-): Promise<Uint8Array[]> {
+async function downloadPart(deps: Reading, wanted: WantedSlice, callLimits: CallLimits): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = []
-  const give = (piece: Uint8Array): void => void pieces.push(piece)
-  const only = onlySlice(opened, span)
-  const readEach = async (signal: AbortSignal): Promise<void> => {
-    for await (const slice of slicesOf(deps, opened, span, signal)) await readSlice(deps, slice, give, signal)
-    checkGiven(
-      pieces.reduce((sum, { length }) => sum + length, 0),
-      span,
-    )
-  }
+  const { from, to } = wanted
   try {
     await limited(deps.env.clock, callLimits, 'get', (signal) =>
-      only === undefined ? readEach(signal) : readSlice(deps, only, give, signal),
+      readSlice(deps, wanted, (piece) => void pieces.push(piece), signal),
     )
-    deps.reports?.add(deps.bucket, span.end - span.start)
+    deps.reports?.add(deps.bucket, to - from)
     return pieces
   } catch (error) {
     throw deps.trace.failed(error)
@@ -392,7 +373,8 @@ async function readAll(
     }
   }
   try {
-    await withSignal(Promise.all(Array.from({ length: wholeWorkers }, worker)), signal)
+    const workers = Math.min(wholeWorkers, Math.ceil((span.end - span.start) / limits.blockBytes))
+    await withSignal(Promise.all(Array.from({ length: workers }, worker)), signal)
   } catch (error) {
     scope.abort(asStoreError(error, 'get'))
     throw error

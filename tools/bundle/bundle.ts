@@ -18,7 +18,6 @@ const external = [
   // Native addons.
   'level',
   '@node-rs/*',
-  'ffi-rs',
   // Reads files of its own package.
   '@grpc/proto-loader',
   // Few processes need these, and every process holds the bundle's text in memory.

@@ -50,7 +50,6 @@ export const layers: Readonly<Record<string, Layer>> = {
       'jose',
       'nodemailer',
       '@node-rs/crc32',
-      'ffi-rs',
       '@peculiar/x509',
       '@abraham/reflection',
       'openid-client',

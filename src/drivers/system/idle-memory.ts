@@ -37,7 +37,7 @@ function shrink(): void {
 const v8Heap: Heap = {
   residentBytes: () => process.memoryUsage.rss(),
   shrink,
-  trim: () => void trimMalloc().catch(() => undefined),
+  trim: trimMalloc,
 }
 
 /** Returns a function for each activity sample. `dropBuffers` empties the pools of the process. */

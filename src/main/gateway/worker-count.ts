@@ -11,6 +11,14 @@ const busyUtilization = 0.7
 /** A collection or the first requests after a start keep a worker busy for one pulse. */
 const busyPulsesMin = 2
 
+/** Half of what a worker accepts. */
+const busyConnections = 2048
+
+/** One connection cannot use a second worker. */
+function isBusy({ utilization, connections }: WorkerLoad): boolean {
+  return connections > (utilization > busyUtilization ? 1 : busyConnections)
+}
+
 export class WorkerCount {
   readonly #max: number
   #busyPulses = 0
@@ -21,10 +29,8 @@ export class WorkerCount {
 
   /** Takes one load for each worker, undefined for one that has not answered. Returns how many workers to add. */
   missing(loads: readonly (WorkerLoad | undefined)[]): number {
-    // One connection cannot use a second worker. A silent worker may hang, and others must take the new connections.
-    const busy = loads.filter(
-      (load) => load === undefined || (load.utilization > busyUtilization && load.connections > 1),
-    )
+    // A silent worker may hang, and others must take the new connections.
+    const busy = loads.filter((load) => load === undefined || isBusy(load))
     this.#busyPulses = 2 * busy.length >= loads.length ? this.#busyPulses + 1 : 0
     if (this.#busyPulses < busyPulsesMin) return 0
     this.#busyPulses = 0

@@ -43,6 +43,7 @@ export type WorkerMessage =
     }
 
 const restartMs = 1000
+const steadyMs = 10_000
 const metricsMs = 2000
 const unansweredMax = 128
 /** How often this process shows its workers that it runs. They send the gateway's heartbeats. */
@@ -194,9 +195,11 @@ export async function startWorkers(settings: GatewaySettings, log: Log): Promise
   }
   const keepRunning = async (first: WorkerProcess, at: number): Promise<void> => {
     for (let worker = first; ; ) {
+      const startMs = performance.now()
       const how = await worker.exited
       if (!isStopping) log.warn('a worker of the s3 gateway died and is replaced', { worker: at + 1, how })
-      await new Promise((resolve) => setTimeout(resolve, restartMs).unref())
+      // The port is closed while no worker runs, so only a worker that keeps dying waits.
+      await new Promise((resolve) => setTimeout(resolve, startMs + steadyMs > performance.now() ? restartMs : 0))
       if (isStopping) return
       const next = new WorkerProcess(relay, metrics)
       workers[at] = worker = next

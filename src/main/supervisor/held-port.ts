@@ -37,6 +37,7 @@ export class HeldPort {
   /** `child` has an IPC channel. If it dies before it asks, the next one gets the port. */
   offerTo(child: ChildProcess): void {
     const ignore = (): void => undefined
+    child.once('exit', () => this.#dropWaiting())
     child.once('message', () => {
       child.send('listener', this.#server, (error) => {
         if (error !== null) return
@@ -50,6 +51,10 @@ export class HeldPort {
   close(): void {
     this.#isWanted = true
     this.#server.close()
+    this.#dropWaiting()
+  }
+
+  #dropWaiting(): void {
     for (const socket of this.#waiting.splice(0)) socket.destroy()
   }
 }

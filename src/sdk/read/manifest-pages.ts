@@ -101,7 +101,9 @@ async function fetchChunks(
   const chunkCount = chunkCountOf(opened, end - offset, limits.pageChunksMax - chunk)
   const request = { manifest, page, firstChunk: chunk, chunkCount }
   const reply = await deps.meta.call('manifestPage', { ...request }, { signal, trace: deps.trace }).catch(changedIfGone)
-  return { place, chunks: chunksOfPage(deps, request, reply).slice(reply.isSection ? 0 : chunk) }
+  if (reply.isSection) return { place, chunks: chunksOfPage(deps, request, reply) }
+  // A later leader must renew the capabilities of the whole page.
+  return { place, chunks: chunksOfPage(deps, { manifest, page }, reply).slice(chunk) }
 }
 
 async function fetchFirstChunks(

@@ -75,6 +75,8 @@ export interface RunningPut {
   readonly isMoving: boolean
   /** Its bytes have stopped on their way. */
   readonly isStalled?: boolean
+  /** The node has not reported all bytes of a large put. */
+  readonly isSending?: boolean
 }
 
 const idleMs = 60_000
@@ -209,6 +211,10 @@ class PutOperation extends NodeOperation implements RunningPut {
 
   get isMoving(): boolean {
     return this.#transfer.untilMs > this.#clock.monotonicMs()
+  }
+
+  get isSending(): boolean {
+    return this.#transfer.isSending === true
   }
 
   get isStalled(): boolean {

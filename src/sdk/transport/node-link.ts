@@ -30,7 +30,7 @@ const shortFrameBytes = 128 * 1024
 const unansweredMs = 1_500
 /**
  * Assumed minimum link rate when the node does not report received bytes. It delays detecting a hung node, at most
- * until the connection's keepalive fires. Slow replicas are replaced much sooner (write/write-policy.ts).
+ * until the connection's keepalive fires. Slow replicas are replaced much sooner (write/replicas/write-policy.ts).
  */
 const linkBytesPerMs = 128
 /** Between sites, a false timeout sends whole chunks again. A node aborts a stalled put after 10 s. */

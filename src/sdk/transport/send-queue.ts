@@ -87,9 +87,10 @@ export class SendQueue {
     return this.#paced?.isWaiting === true
   }
 
-  /** Restarts the timeout of a put that its node is still pulling. */
+  /** Restarts the timeout of a put that its node still receives. One that is not sent whole yet has none. */
   progressed(request: number): void {
-    if (this.#open.has(request)) this.#unanswered.watch(request)
+    const put = this.#open.get(request)?.item
+    if (put !== undefined && put.at >= put.bytes.length) this.#unanswered.watch(request)
   }
 
   drained(): void {

@@ -18,6 +18,7 @@ export interface Transfer {
   readonly untilMs: number
   /** From then on, its bytes are overdue. Absent once they have arrived, and if the node does not report them. */
   readonly dueMs?: number | undefined
+  readonly isSending?: boolean
 }
 
 interface OpenTransfer {
@@ -26,6 +27,7 @@ interface OpenTransfer {
   readonly beganMs: number
   untilMs: number
   dueMs?: number | undefined
+  isSending: boolean
 }
 
 export const noTransfer: Transfer = { untilMs: Number.NEGATIVE_INFINITY }
@@ -77,7 +79,7 @@ export class Transfers {
     const firstReportMs = beganMs + (this.#hasReported ? 1 : 2) * reportGapMs + 2 * observedDelayMs(this.#clock)
     const dueMs = isBulk ? (ahead.dueMs ?? firstReportMs) : undefined
     const untilMs = kind === 'pull' ? beganMs + reportGapMs : (dueMs ?? ahead.untilMs)
-    const transfer = { kind, bytes, beganMs, untilMs, dueMs }
+    const transfer = { kind, bytes, beganMs, untilMs, dueMs, isSending: kind === 'large' }
     this.#open.set(request, transfer)
     return transfer
   }
@@ -99,6 +101,7 @@ export class Transfers {
       else if (one > request && transfer.kind === 'large') hasArrived = false
       // On a free link, the disk's time begins almost at once.
       transfer.untilMs = nowMs + delayMs + Math.min(reportGapMs, hasArrived ? nowMs - transfer.beganMs : reportGapMs)
+      transfer.isSending &&= !hasArrived
       transfer.dueMs = hasArrived ? undefined : transfer.untilMs
       if (hasArrived) this.#open.delete(one)
     }

@@ -79,6 +79,9 @@ export class ChunkRelay {
       get isMoving() {
         return put.running?.isMoving ?? true
       },
+      get isSending() {
+        return put.running?.isSending === true
+      },
       cancel: () => {
         put.running?.cancel()
         this.#remove(put)

@@ -9,6 +9,7 @@ import { IdleTimer } from '../../base/async/idle-timer.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { emptyBytes } from '../../base/bytes.ts'
+import { observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId, isNodeId, type NodeId } from '../../model/ids.ts'
 import type { Timer } from '../../ports/clock.ts'
@@ -31,7 +32,12 @@ const progressMs = { usual: 1_000, wanted: 200 }
 /** Such a client has the bytes, and sends them itself. Until then the pull holds a write buffer, and the put waits. */
 const wantedTimeoutMs = 2_000
 
+/** It covers a handshake or a retransmission on a full link. After it, a commit stops waiting for the pull. */
+const silentMs = 600
+
 interface PullPlan extends PutPlan {
+  /** When the source was asked, or its last bytes were seen. Unset while the pull waits on this node. */
+  heardMs?: number | undefined
   readonly trace: number
   readonly progressMs: number
   readonly timeoutMs: number
@@ -90,7 +96,12 @@ export class PulledPuts {
     const report = (): Timer =>
       this.#env.clock.after(plan.progressMs, () => {
         timer = report()
-        onProgress()
+        const nowMs = this.#env.clock.monotonicMs()
+        if (
+          plan.progressMs === progressMs.usual ||
+          nowMs - (plan.heardMs ?? nowMs) < silentMs + 2 * observedDelayMs(this.#env.clock)
+        )
+          onProgress()
       })
     let timer = report()
     const filled = await this.#fill(plan, signal).finally(() => timer.cancel())
@@ -153,12 +164,9 @@ export class PulledPuts {
     }
   }
 
-  #receive(
-    { wanted, source, slot, timeoutMs }: PullPlan,
-    { stream, settle }: PacedStream,
-    writer: ChunkWriter,
-    signal: AbortSignal,
-  ): Promise<void> {
+  #receive(plan: PullPlan, { stream, settle }: PacedStream, writer: ChunkWriter, signal: AbortSignal): Promise<void> {
+    const { wanted, source, slot, timeoutMs } = plan
+    const heard = (): void => void (plan.heardMs = this.#env.clock.monotonicMs())
     const doing = `pull chunk ${formatChunkId(wanted.chunk)} from ${source.node}`
     let left = wanted.length
     let polledBytes = stream.receivedBytes
@@ -172,9 +180,11 @@ export class PulledPuts {
       const silence = new IdleTimer(this.#env.clock, {
         allowsDelay: true,
         timeoutMs,
+        ...(plan.progressMs === progressMs.wanted && { pollMs: progressMs.wanted }),
         poll: () => {
           const before = polledBytes
           polledBytes = stream.receivedBytes
+          if (polledBytes > before) heard()
           return polledBytes > before
         },
         onIdle: () => end(new StoreError('TIMEOUT', `${doing}: no data received for ${timeoutMs} ms`)),
@@ -182,6 +192,7 @@ export class PulledPuts {
       const stopListening = onAbort(signal, () => end(new StoreError('CANCELLED', `${doing}: the caller went away`)))
       const message = ({ failure, getBegin, getData }: holdfast.v1.ChunkReply): void => {
         silence.touch()
+        heard()
         settle()
         try {
           if (failure?.code === 'CAPABILITY_EXPIRED') throw new StoreError(failure.code, failure.message)
@@ -198,6 +209,7 @@ export class PulledPuts {
         }
       }
       silence.start()
+      heard()
       stream.request(
         { id: wanted.chunk, disk: source.disk, capability: source.capability },
         { message, closed: (error) => end(error ?? new StoreError('UNAVAILABLE', `${doing}: the stream ended early`)) },

@@ -85,8 +85,8 @@ describe('memory of an idle process', () => {
       const before = process.memoryUsage.rss()
       garbage.length = 0
       gc()
-      while ((await trimMalloc()) && process.memoryUsage.rss() > before - ${80 * MiB}) await new Promise((done) => setTimeout(done, 50))
-      console.log(await trimMalloc(), kept.length)
+      while (trimMalloc() && process.memoryUsage.rss() > before - ${80 * MiB}) await new Promise((done) => setTimeout(done, 50))
+      console.log(trimMalloc(), kept.length)
     `
     const args = ['--expose-gc', '--input-type=module', '--eval', freed]
     expect(execFileSync(process.execPath, args, { encoding: 'utf8', timeout: 20_000 })).to.equal('true 2000\n')

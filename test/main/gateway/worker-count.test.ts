@@ -20,6 +20,11 @@ describe('the number of gateway workers', () => {
     expect([...added(8, lone, lone), ...added(8, [busy, idle, idle], [busy, idle, idle])]).to.eql([0, 0, 0, 0])
   })
 
+  it('rises before idle connections reach the limit of a worker', () => {
+    const crowded = [{ ...idle, connections: 3000 }]
+    expect(added(8, crowded, crowded)).to.eql([0, 1])
+  })
+
   it('rises if the only worker does not answer', () => {
     expect(added(8, [undefined], [undefined])).to.eql([0, 1])
   })

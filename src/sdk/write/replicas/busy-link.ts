@@ -27,18 +27,24 @@ export interface BusyLink extends RelayDeps {
 const queuedMs = { compared: 50, alone: 250 }
 /** On busy cores, TLS makes a send to another machine up to twice as slow as a local one. */
 const slowerMin = 4
+/** A node that is this much slower than another has a slow link of its own. No other must wait to pull from it. */
+const unevenMax = 8
 const pauseMs = 10_000
 
 function isFull(link: BusyLink, targets: readonly Target[], bytes: number): boolean {
   const { clock, uploads, isLocal, pausedUntilMs = 0 } = link
   if (bytes < largePutBytes || clock.monotonicMs() < pausedUntilMs) return false
   const local = targets.find(isLocal)
-  const localMs = local === undefined ? 0 : uploads.msPerByte(local)
-  return targets.some(
-    (target) =>
-      uploads.msPerByte(target) > slowerMin * localMs &&
-      (uploads.queuedBytes(target) + bytes) * uploads.msPerByte(target) >=
-        (local === undefined ? queuedMs.alone : queuedMs.compared),
+  const remote = targets.filter((target) => !isLocal(target))
+  const times = remote.map((target) => uploads.msPerByte(target))
+  const leastMs = Math.max(
+    local === undefined ? 0 : slowerMin * uploads.msPerByte(local),
+    Math.max(...times) / unevenMax,
+  )
+  const waitMs = (target: Target): number => (uploads.queuedBytes(target) + bytes) * uploads.msPerByte(target)
+  return (
+    times.every((msPerByte) => msPerByte > leastMs) &&
+    remote.some((target) => waitMs(target) >= (local === undefined ? queuedMs.alone : queuedMs.compared))
   )
 }
 

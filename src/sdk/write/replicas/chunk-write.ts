@@ -38,6 +38,8 @@ import type { WatchedWrite, WritePolicy } from './write-policy.ts'
 const writeAllTimeoutMs = 5_000
 /** Attempts on an overloaded target before it is replaced. */
 const overloadTries = 6
+/** On a shared link, a straggler needs about as long as the quorum did. A much slower one must not hold up all uploads. */
+const [movingMinMs, movingFactor] = [1_500, 8]
 
 export interface WriteDeps {
   readonly env: Env
@@ -92,6 +94,9 @@ interface PendingReplica {
 
 const isMoving = ({ put }: PendingReplica): boolean => put?.isMoving === true
 
+/** Only then may another disk of the same machine take its place. That is no remedy for bytes that have not arrived. */
+const hasSlowDisk = (copy: PendingReplica | undefined): boolean => copy?.isSlow === true && copy.put?.isSending !== true
+
 export function neededAcks(concern: WriteConcern, copies: number): number {
   if (concern === 'all') return copies
   return concern === 'quorum' ? majority(copies) : 1
@@ -128,6 +133,8 @@ export class ChunkWrite implements WatchedWrite {
   /** Searches that began although no target had failed. */
   #extensions = 0
   #isMet = false
+  /** Until then, a straggler whose bytes move is kept. */
+  #keepsUntilMs = Number.POSITIVE_INFINITY
   #isNamed = false
   #over = false
   readonly #stopListening: () => void
@@ -233,6 +240,8 @@ export class ChunkWrite implements WatchedWrite {
     if (awaitsSpace && this.#acks.length < this.#copies && space.mayWait(this.#startMs, false)) return
     space.stored()
     this.#isMet = true
+    const nowMs = this.#deps.env.clock.monotonicMs()
+    this.#keepsUntilMs = nowMs + movingMinMs + movingFactor * (nowMs - this.#startMs)
     this.#resolveMet()
     if (this.#open.size + this.#searches > 0) this.#deps.writes.straggles(this)
   }
@@ -423,7 +432,7 @@ export class ChunkWrite implements WatchedWrite {
   }
 
   get #moves(): boolean {
-    return [...this.#open.values()].some(isMoving)
+    return this.#deps.env.clock.monotonicMs() < this.#keepsUntilMs && [...this.#open.values()].some(isMoving)
   }
 
   /** Once the concern is met, cancels the unacknowledged writes and avoids their disks for a while. */
@@ -470,7 +479,7 @@ export class ChunkWrite implements WatchedWrite {
       // Round 2 allows disks that failed earlier. Later rounds also allow this one, whose node may have restarted.
       const exclude = round === 1 ? [...this.#failed] : round === 2 ? [target.disk] : []
       const unusable = [...exclude, ...this.#misaddressed, ...this.#untrusted]
-      const slow = have.filter((disk) => this.#open.get(disk)?.isSlow === true)
+      const slow = have.filter((disk) => hasSlowDisk(this.#open.get(disk)))
       const { target: other, away, reclaiming } = await placements.replacement(have, unusable, signal, slow)
       if (this.#over) return
       if (other !== undefined) {

@@ -27,6 +27,8 @@ class Site {
   readonly stored = new Map<string, Uint8Array>()
   sentBytes = 0
   limitsLocal = false
+  /** The one machine whose link is limited. Default: that of the gateway. */
+  onlyLimited: string | undefined
   /** Puts and pulls, on all nodes. */
   begun = 0
   near!: Store
@@ -39,7 +41,10 @@ class Site {
     const open: NetClient['open'] = (address, method) => {
       const stream = env.net.open(address, method)
       return method.path === storageMethods.chunks.path
-        ? site.#limited(stream, address.startsWith(`${machine}:`))
+        ? site.#limited(
+            stream,
+            site.onlyLimited ? !address.startsWith(`${site.onlyLimited}:`) : address.startsWith(`${machine}:`),
+          )
         : stream
     }
     const options = { meta: site.cluster.metas.map(({ address }) => address), chunkBytes }
@@ -144,6 +149,21 @@ describe('puts over a full link', () => {
     site.limitsLocal = true
     await site.load(40)
     expect(site.sentBytes / chunkBytes).to.equal(3 * 40)
+  })
+
+  it('do not wait for the one node whose own link is slow', async () => {
+    const site = await Site.start()
+    site.onlyLimited = 's3'
+    const { tookMs } = await site.load(60)
+    await site.cluster.pass(20_000)
+    let metMs = Number.NaN
+    const onProgress = (): void => void (metMs = site.cluster.world.nowMs)
+    for (let put = 0; put < 6; put++) {
+      const beganMs = site.cluster.world.nowMs
+      await site.cluster.run(site.gateway.put('photos', `lone-${put}`, content(put, chunkBytes), { onProgress }))
+      expect(metMs - beganMs, `put ${put}`).to.be.below(chunkMs)
+    }
+    expect(Math.max(...tookMs)).to.be.below(inFlight * chunkMs)
   })
 
   it('are sent to each node if the nodes cannot reach each other (rule 10)', async () => {

@@ -46,6 +46,8 @@ const runBytesMax = 2 * 1024 * 1024
 const batchesAhead = 32
 /** Early writes pause for this long after another append displaced one, since the log is not idle. */
 const earlyPauseMs = 1000
+/** And for this many times as long as they had lasted. On a slow link, most would be displaced and written twice. */
+const earlyPauseFactor = 30
 const reportBytes = 64 * 1024
 
 interface Pending extends EncodedItem {
@@ -135,6 +137,7 @@ export class LogWriter {
   /** Early writes that may be in flight past the end of the log. */
   #early: EarlyWrites | undefined
   #earlyFromMs = 0
+  #earlyBeganMs = 0
   /** The live bytes at the last `batchApplied`. */
   #reportedBytes = 0
 
@@ -175,6 +178,7 @@ export class LogWriter {
     const { offset } = this.#layout.tail
     if (this.#active === undefined || this.#rolledBackEnd > offset || !this.#fits(slot.length, false)) return undefined
     if (clock.monotonicMs() < this.#earlyFromMs) return undefined
+    this.#earlyBeganMs = clock.monotonicMs()
     this.#early = new EarlyWrites(this.#active.file, offset, slot, earlyBytes)
     return this.#early
   }
@@ -193,7 +197,9 @@ export class LogWriter {
   /** Waits until no write is in flight past the end of the log. */
   async #dropEarly(early: EarlyWrites): Promise<void> {
     this.#early = undefined
-    if (early.begun && !early.ended) this.#earlyFromMs = this.#parts.clock.monotonicMs() + earlyPauseMs
+    const nowMs = this.#parts.clock.monotonicMs()
+    const pauseMs = Math.max(earlyPauseMs, earlyPauseFactor * (nowMs - this.#earlyBeganMs))
+    if (early.begun && !early.ended) this.#earlyFromMs = nowMs + pauseMs
     await early.settled()
   }
 

@@ -50,6 +50,8 @@ import { PutLimiter } from './write/put-limiter.ts'
 import { Scope, sleep, within } from './call/scope.ts'
 import { Traces } from './call/trace.ts'
 import type { Store } from './api/types.ts'
+import type { BusyLink } from './write/replicas/busy-link.ts'
+import type { RelayDeps } from './wan/relay.ts'
 import { ReadPace } from './write/replicas/read-pace.ts'
 import { stragglerMs, WritePolicy } from './write/replicas/write-policy.ts'
 import type { VolumeTuning } from './volumes/engine/tuning.ts'
@@ -127,10 +129,12 @@ function batchCalls(env: Env, meta: MetaCaller, store: () => Store): Pick<Store,
   }
 }
 
-/** Tells whether a target is on the client's machine. Only a service knows its machine. */
-function localityOf(options: ClientOptions, { domains }: Placements): (target: Target) => boolean {
+function busyLinkOf(relay: RelayDeps, options: ClientOptions, { domains }: Placements): BusyLink {
   let machine: string | undefined
-  return (target) => domains.machineOf(target) === (machine ??= options.process?.().machine ?? '')
+  // Only a service knows its machine.
+  const isLocal = (target: Target): boolean =>
+    domains.machineOf(target) === (machine ??= options.process?.().machine ?? '')
+  return { ...relay, isLocal, pace: new ReadPace(relay.clock), isFull: options.isLinkFull }
 }
 
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
@@ -159,14 +163,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     ...shared,
     streams: relay?.uploads ?? streams,
     relay,
-    busyLink: {
-      ...relaying,
-      uploads: streams,
-      pulls: second,
-      isLocal: localityOf(options, placements),
-      pace: new ReadPace(env.clock),
-      isFull: options.isLinkFull,
-    },
+    busyLink: busyLinkOf({ ...relaying, uploads: streams, pulls: second }, options, placements),
     version: new ClusterVersion(meta),
     gathering: gatheringOf(options),
     leases,

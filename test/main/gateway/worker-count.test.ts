@@ -1,3 +1,5 @@
+/** When a gateway starts further workers. */
+
 import { expect } from 'chai'
 import { WorkerCount, type WorkerLoad } from '../../../src/main/gateway/worker-count.ts'
 

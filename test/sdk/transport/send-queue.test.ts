@@ -1,3 +1,5 @@
+/** The send queue of a stream whose link does not take more bytes. */
+
 import { expect } from 'chai'
 import { answerMs, type PutAnnounced, SendQueue } from '../../../src/sdk/transport/send-queue.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'

@@ -137,7 +137,10 @@ describe('puts over a full link', () => {
     let smallMs = Number.NaN
     world.after(2 * chunkMs, 'small put', undefined, () => {
       const startMs = world.nowMs
-      void site.gateway.put('photos', 'small', 'text').then(() => (smallMs = world.nowMs - startMs))
+      site.gateway.put('photos', 'small', 'text').then(
+        () => (smallMs = world.nowMs - startMs),
+        () => undefined,
+      )
     })
     await site.load(20)
     expect(site.sentBytes / chunkBytes).to.be.within(20, 20.01)

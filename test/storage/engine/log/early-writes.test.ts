@@ -124,6 +124,28 @@ describe('disk engine, early writes of a large chunk', () => {
     await again.close()
   })
 
+  it('pauses for longer after a slow chunk was displaced, so that few are written twice', async () => {
+    const world = new DiskWorld(1, { earlyBytes: 8192 })
+    const disk = await world.open()
+    const writesOf = async (id: number): Promise<number> => {
+      await put(disk, id, content(id, 100))
+      const before = world.faults.count('write')
+      await put(disk, id + 1, content(id + 1, large))
+      return world.faults.count('write') - before
+    }
+    await put(disk, 1, content(1, 100))
+    const slow = await disk.beginPut({ id: 2, length: large, lease: 0 }, never)
+    slow.write(content(2, large).subarray(0, half))
+    world.clock.advance(500)
+    await put(disk, 3, content(3, 100))
+    slow.abort()
+    world.clock.advance(5000)
+    expect(await writesOf(10)).to.equal(1)
+    world.clock.advance(15_000)
+    expect(await writesOf(20)).to.be.above(1)
+    await disk.close()
+  })
+
   async function withHeldWrite(use: (disk: DiskEngine, held: HeldWrites, world: DiskWorld) => Promise<void>) {
     const world = new DiskWorld(1, { earlyBytes: 8192 })
     const held = new HeldWrites()

@@ -66,8 +66,7 @@ export function releaseWhenIdle(
       releaseMs = nowMs()
       return heap.trim?.()
     }
-    // The first release follows the start, which leaves too little to pay for the native package.
-    isTrimDue ||= hasGrown && lowestBytes > 0
+    isTrimDue = true
     // V8 chooses the pages to compact before it knows their garbage, so a second collection follows the first.
     isFragmented = hasGrown
     if (isFragmented) checkAtIdleMs = idleMs + afterIdleMs

@@ -67,14 +67,14 @@ describe('memory of an idle process', () => {
     expect(run(0, 30, 'idle')).to.equal(release)
   })
 
-  it('is trimmed once after a load, and not after the start', () => {
+  it('is trimmed once after each release', () => {
     let trims = 0
     const run = simulated(() => trims++)
     run(0, 60, 'idle')
-    expect(trims).to.equal(0)
+    expect(trims).to.equal(1)
     run(40, 20, 'busy')
     run(0, 3600, 'idle')
-    expect(trims).to.equal(1)
+    expect(trims).to.equal(2)
   })
 
   requires({ glibc: existsSync('/etc/ld.so.cache') }).it('returns from the middle of the malloc heap', () => {

@@ -5,6 +5,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { shortLived } from '../../base/async/short-lived.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebBody } from '../../ports/web.ts'
@@ -56,11 +57,11 @@ class ArrivingBody {
     this.#request = request.on('data', this.#onData).on('end', this.#wake).on('close', this.#wake)
     // The stream would schedule a tick for each piece, even if it only passes the piece on.
     const push = request.push.bind(request)
-    request.push = (piece: Buffer | null): boolean => {
+    request.push = shortLived((piece: Buffer | null): boolean => {
       if (piece === null || this.#waiter === undefined || request.readableLength > 0) return push(piece)
       this.#onData(piece)
       return true
-    }
+    })
     this.#signal = signal
     this.#stopListening = onAbort(signal, () => this.#waiter?.reject(signal.reason))
   }
@@ -251,6 +252,6 @@ export async function sendBody(
   if (length !== undefined && sent !== length)
     throw new StoreError('INTERNAL', `a response of ${length} bytes has a body of another length`)
   // Node calls this after an answer with `Connection: close`.
-  if (sent > writeBytesMax) socket.destroySoon = () => void closeAfterDelivery(socket.end(), stallMs)
+  if (sent > writeBytesMax) socket.destroySoon = shortLived(() => void closeAfterDelivery(socket.end(), stallMs))
   response.end()
 }

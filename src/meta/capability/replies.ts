@@ -5,6 +5,7 @@
  * at which the call was authorized, so a right that is taken away during the call ends it too.
  */
 
+import { shortLived } from '../../base/async/short-lived.ts'
 import { emptyBytes } from '../../base/bytes.ts'
 import { type CapabilityKind, type IdRange, rangesOf } from '../../core/capability/format.ts'
 import { capabilityLifeMs } from '../../core/capability/keys.ts'
@@ -112,10 +113,10 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
     openObject: (request, ticket, caller) => {
       const { principal, sendUnconfirmed } = caller
       if (sendUnconfirmed !== undefined && principal.kind === 'node') {
-        caller.sendUnconfirmed = (page) => {
+        caller.sendUnconfirmed = shortLived((page) => {
           allowFirst(page, principal)
           sendUnconfirmed(page)
-        }
+        })
       }
       return openObject(request, ticket, caller)
     },

@@ -5,6 +5,7 @@
  * A session whose client stops reading is paused. See outbox.ts for its backlog, and callers.ts for cancellation.
  */
 
+import { shortLived } from '../../base/async/short-lived.ts'
 import type { Histogram } from '../../base/histogram.ts'
 import { peerIpOf } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
@@ -304,7 +305,7 @@ function serveSession(
     const span = beginSpan(tracer, metaCalls[body], request)
     const caller = callers.enter(call, request.timeoutMs)
     if (request.openObject?.wantsUnconfirmed)
-      caller.sendUnconfirmed = (unconfirmed) => reply(call, body, { unconfirmed })
+      caller.sendUnconfirmed = shortLived((unconfirmed) => reply(call, body, { unconfirmed }))
     answer(route, body, request[body], caller, request).then(
       (value) => {
         span?.end()

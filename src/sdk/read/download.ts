@@ -9,6 +9,7 @@
  * ends, fails, times out while idle, or is garbage collected half read.
  */
 
+import { shortLived } from '../../base/async/short-lived.ts'
 import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { pieceMemory, allocateUninitialized } from '../../wire/byte-pool.ts'
@@ -191,14 +192,14 @@ export function download(
   // A generator that awaits a node would handle `return` and `throw` only afterwards, so cancel first.
   const end = bytes.return.bind(bytes)
   const fail = bytes.throw.bind(bytes)
-  bytes.return = (value) => {
+  bytes.return = shortLived((value) => {
     exit.leave()
     return end(value)
-  }
-  bytes.throw = (error) => {
+  })
+  bytes.throw = shortLived((error) => {
     exit.leave()
     return fail(error)
-  }
+  })
   return bytes
 }
 
@@ -230,7 +231,7 @@ async function* downloadAhead(
     deps.claim?.end(false)
   })
   let over = false
-  exit.end = () => {
+  exit.end = shortLived(() => {
     // The registry would keep all objects of the read until a full collection.
     forgotten.unregister(exit)
     if (!over) scope.abort(new StoreError('CANCELLED', 'get: the reader left'))
@@ -238,7 +239,7 @@ async function* downloadAhead(
     scope.close()
     deps.claim?.end(over)
     deps.trace.over()
-  }
+  })
   const decryptor = opened.key && new SpanDecryptor(opened.key, span)
   let given = 0
   try {

@@ -1,5 +1,6 @@
 /** What a get returns: one range of an opened version. */
 
+import { shortLived } from '../../base/async/short-lived.ts'
 import { fromUtf8 } from '../../base/bytes.ts'
 import { type ByteRange, type Span, spanOfRange } from '../../core/object/range.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -83,7 +84,7 @@ export class OpenedVersion implements StoredVersion {
       begin(claims.begin({ manifest: manifest.manifest, openedMs, isRange, idleMs }))
     const bytes = (): Promise<Uint8Array> => downloadWhole(claimed, manifest, span, source)
     this.#source = source
-    this.#begin = () => begin(undefined, true)
+    this.#begin = shortLived(() => begin(undefined, true))
     this.bucket = record.bucket
     this.key = record.key
     this.size = record.size
@@ -94,13 +95,15 @@ export class OpenedVersion implements StoredVersion {
     this.chunks = record.chunks
     this.metadata = { ...opened.entry.metadata }
     this.length = span.end - span.start
-    this.stream = ({ lend = false, idleMs } = {}) => {
+    this.stream = shortLived(({ lend = false, idleMs } = {}) => {
       if (idleMs !== undefined) checkWholeNumber(idleMs, 'idleMs')
       return download(() => claimed(idleMs), manifest, span, { lend, signal, timeoutMs })
-    }
+    })
     this.bytes = bytes
-    this.text = async () => textOf(await bytes(), `get ${record.bucket}/${record.key}`)
-    this.range = (first, last = Number.MAX_SAFE_INTEGER) => new OpenedVersion(source, [first, last], openedMs)
+    this.text = shortLived(async () => textOf(await bytes(), `get ${record.bucket}/${record.key}`))
+    this.range = shortLived(
+      (first, last = Number.MAX_SAFE_INTEGER) => new OpenedVersion(source, [first, last], openedMs),
+    )
   }
 
   /** Built on demand, because most gets do not need it. */

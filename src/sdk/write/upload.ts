@@ -10,6 +10,7 @@
  */
 
 import { LightSignal } from '../../base/async/light-signal.ts'
+import { shortLived } from '../../base/async/short-lived.ts'
 import { toHex } from '../../base/bytes.ts'
 import { blockSumsOf, chunkRoot } from '../../core/chunk/sums.ts'
 import { EtagBuilder } from '../../core/object/sums.ts'
@@ -410,10 +411,10 @@ export class Upload {
         else timer = clock.after(Math.min(leftMs, stragglerCheckMs), check)
       }
       let timer = clock.after(stragglerCheckMs, check)
-      this.#onQuiet = () => {
+      this.#onQuiet = shortLived(() => {
         timer.cancel()
         resolve()
-      }
+      })
     })
   }
 

@@ -15,6 +15,7 @@
  * nothing references the chunk's bytes, except a stream that may still be reading them (`tainted`).
  */
 
+import { shortLived } from '../../../base/async/short-lived.ts'
 import { onAbort } from '../../../base/async/on-abort.ts'
 import { emptyBytes, equalBytes } from '../../../base/bytes.ts'
 import type { CountedReplicas } from '../../../model/disks/counted-replicas.ts'
@@ -303,7 +304,7 @@ export class ChunkWrite implements WatchedWrite {
     })
     // Between sites, `ChunkRelay.isUploading` decides which stragglers are kept.
     if (this.#deps.relay === undefined) copy.put = put
-    copy.cancel = () => put.cancel()
+    copy.cancel = shortLived(() => put.cancel())
   }
 
   #mismatch(target: Target, done: holdfast.v1.PutDone): StoreError | undefined {

@@ -16,6 +16,11 @@ describe('real processes: a server on four cores', () => {
   const page = async (): Promise<number> =>
     (await sendRaw(`https://${a.host}:${a.port + 90}`, { path: '/' }, caOf())).status
 
+  async function connectionsOf(worker: number): Promise<number> {
+    const { text } = await sendRaw(`http://${a.host}:${a.port + 1080}`, { path: '/metrics' })
+    return Number(new RegExp(`^holdfast_s3_connections\\{worker="${worker}"\\} (\\d+)`, 'm').exec(text)?.[1])
+  }
+
   before(async () => {
     a = machine('a')
     await a.start(['--init'], { HOLDFAST_CORES: '4', HOLDFAST_BUCKETS: 'bench' })
@@ -30,7 +35,7 @@ describe('real processes: a server on four cores', () => {
     await until('another console serves', async () => !consoles().includes(first!) && (await page()) === 200)
   })
 
-  it('starts a second worker when the first is busy, and it gets connections of running clients', async () => {
+  it('starts a second worker when the first does not keep up, and it gets connections of running clients', async () => {
     const { endpoint, pid, ...key } = a.file.s3!
     expect(a.running.output()).to.include('up to 2 workers')
     expect(childrenOf(pid)).to.have.length(1)
@@ -41,10 +46,14 @@ describe('real processes: a server on four cores', () => {
       while (!isOver) expect(await client.call('GET', '/bench/key')).to.equal('text')
     }
     const load = Promise.all(Array.from({ length: 32 }, read))
-    const isShared = async (): Promise<boolean> => {
-      const { text } = await sendRaw(`http://${a.host}:${a.port + 1080}`, { path: '/metrics' })
-      return Number(/^holdfast_s3_connections\{worker="2"\} (\d+)/m.exec(text)?.[1]) >= 4
-    }
+    // On a busy host, this process cannot send enough requests to saturate a worker.
+    const [first] = childrenOf(pid)
+    await until('the clients have their connections', async () => (await connectionsOf(1)) >= 16)
+    process.kill(first!, 'SIGSTOP')
+    await until('a second worker starts', () => childrenOf(pid).length === 2).finally(() =>
+      process.kill(first!, 'SIGCONT'),
+    )
+    const isShared = async (): Promise<boolean> => (await connectionsOf(2)) >= 4
     await Promise.all([until('both workers have connections', isShared).finally(() => (isOver = true)), load])
   })
 })

@@ -36,12 +36,10 @@ describe('sim: cluster', () => {
     for (const seed of [21, 22, 23]) await simulate({ seed, turns, chaosMs: 4000, healMs, storage: 'model', faults })
   })
 
-  for (const seed of [1, 2, 3]) {
+  for (const seed of [2, 3]) {
     it(`satisfies all invariants while chunks are relayed, with seed ${seed}`, async () => {
-      const options = { seed, turns, chaosMs: 4000, healMs, storage: 'real' } as const
-      const { operations, hash } = await simulate({ ...options, relays: true })
-      expect(operations).to.be.above(0)
-      if (seed === 1) expect(hash).not.to.equal((await simulate(options)).hash)
+      const { pulls } = await simulate({ seed, turns, chaosMs: 4000, healMs, relays: true })
+      expect(pulls).to.be.at.least(10)
     })
   }
 

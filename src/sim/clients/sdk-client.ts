@@ -11,6 +11,7 @@ import type { CommitOperation, Conditions, ObjectEntry, PutOptions, Store } from
 import type { History, ReadRecord, WriteRecord } from '../check/history.ts'
 import { type Value, valueOf } from './values.ts'
 import type { SimWorker, WorkloadOptions } from './workload.ts'
+import type { holdfast } from '../../wire/messages.ts'
 
 const chunkBytes = 64 * 1024
 const retryMs = 6000
@@ -18,7 +19,21 @@ const retryMs = 6000
 export interface SdkClientOptions extends WorkloadOptions {
   readonly env: Env
   readonly meta: readonly string[]
-  readonly relays?: boolean
+  /** If set, the client relays most chunks. */
+  readonly onPull?: (() => void) | undefined
+}
+
+function reportingPulls(env: Env, onPull: () => void): Env {
+  const open: Env['net']['open'] = (...args) => {
+    const stream = env.net.open(...args)
+    const send = stream.send.bind(stream)
+    stream.send = (message, sent) => {
+      if ((message as holdfast.v1.ChunkRequest.$Properties).putBegin?.source) onPull()
+      return send(message, sent)
+    }
+    return stream
+  }
+  return { ...env, net: { ...env.net, open } }
 }
 
 /** What a put or a commit is to do with one key. */
@@ -37,14 +52,14 @@ export class SdkClient implements SimWorker {
 
   constructor(options: SdkClientOptions) {
     this.#options = options
-    const { random, env, meta } = options
-    this.#store = createClient(env, {
+    const { random, env, meta, onPull } = options
+    this.#store = createClient(onPull ? reportingPulls(env, onPull) : env, {
       meta: random.shuffle(meta),
       retryMs,
       chunkBytes,
       sessions: random.chance(0.7),
       reads: random.chance(0.5) ? 'any' : 'leader',
-      ...(options.relays && { isLinkFull: () => random.chance(0.7) }),
+      ...(onPull && { isLinkFull: () => random.chance(0.7) }),
     })
   }
 

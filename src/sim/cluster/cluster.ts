@@ -69,6 +69,7 @@ class Simulation extends SimRun implements SimContext {
   readonly #erasure: ErasureScenario | undefined
   readonly #space: SpaceScenario | undefined
   #idleEventsPerSecond: number | undefined
+  #pulls = 0
 
   constructor(options: SimOptions) {
     super(options)
@@ -228,7 +229,8 @@ class Simulation extends SimRun implements SimContext {
   #worker(sdk: boolean, env: Env, host: SimProcess): SimWorker {
     const meta = this.#metaAddresses
     const workload = this.#workload(host)
-    if (sdk) return new SdkClient({ ...workload, env, meta, relays: this.#swarm.relays })
+    if (sdk)
+      return new SdkClient({ ...workload, env, meta, onPull: this.#swarm.relays ? () => this.#pulls++ : undefined })
     return new ModelClient({ ...workload, clock: env.clock, net: env.net, meta })
   }
 
@@ -359,6 +361,7 @@ class Simulation extends SimRun implements SimContext {
       applied: this.invariants.highestApplied,
       plan: this.#plan,
       volumeRecoveries: this.#volumes.reduce((sum, { recoveries }) => sum + recoveries, 0),
+      pulls: this.#pulls,
       erasure: this.#erasure?.watch.counts,
       space: this.#space?.claims.counts,
       idleEventsPerSecond: this.#idleEventsPerSecond,

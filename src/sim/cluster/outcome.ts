@@ -56,6 +56,8 @@ export interface SimResult {
   readonly plan: string
   /** How often a volume was checked after its writer had ended with unflushed writes. */
   readonly volumeRecoveries: number
+  /** The pulls that clients have asked for in a run with relays. */
+  readonly pulls?: number | undefined
   /** What a run with erasure coding has exercised. */
   readonly erasure?: ErasureCounts | undefined
   /** What a run of two sites has exercised. */

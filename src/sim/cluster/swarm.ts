@@ -24,7 +24,7 @@ export interface SwarmOverrides {
   readonly erasure?: boolean | undefined
   /** Runs clients that fill the small disks of real storage nodes. No seed selects this by itself. */
   readonly space?: boolean | undefined
-  /** The clients of the SDK relay most chunks, as on a full link, to real storage nodes. No seed selects this by itself. */
+  /** All clients use the SDK, and relay most chunks, as on a full link, to real storage nodes. No seed selects this by itself. */
   readonly relays?: boolean | undefined
 }
 
@@ -104,7 +104,7 @@ function drawReplicated(random: Seeded, overrides: SwarmOverrides): Swarm {
     keyCount: 3 + shape.below(6),
     sdkClients: Array.from(
       { length: overrides.clients ?? (hasVolumes ? 1 : clients) },
-      () => shape.chance(sdkShare) && storage === 'real',
+      () => (shape.chance(sdkShare) || relays) && storage === 'real',
     ),
     volumeClients: hasVolumes ? 2 : 0,
     versionClients: !hasVolumes && storage === 'real' && random.fork('versions').chance(0.5) ? 2 : 0,

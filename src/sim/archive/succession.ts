@@ -126,7 +126,8 @@ export class Succession {
     if (this.#random.chance(0.7)) this.#phase = 'freeze'
     // Pruning becomes due at the original.
     leap(leapMs)
-    await sleep(env.clock, this.#random.between(0, 12_000), this.#signal)
+    // The leader learns a node's clock from its next heartbeat, and would refuse the takeover until then.
+    await sleep(env.clock, this.#random.between(3000, 12_000), this.#signal)
     const { steps } = await takeOverWith(heir.store, { ...env, openHttp: s3.openHttp }, { force: true })
     const left = steps.find(({ state }) => state !== 'done')
     if (left !== undefined) throw new Error(`the takeover leaves the ${left.subject}: ${left.text}`)

@@ -1,5 +1,5 @@
 /**
- * Listens for a child that is started only by its first connection, so that a console that nobody uses takes no memory.
+ * Listens for a child that is started only by its first connection, so that an unused console takes no memory.
  * The child then gets the listener and the connections that have waited. The port stays open throughout.
  */
 

@@ -3,7 +3,7 @@
  * chunk at the same moment. The link would then carry only incoming bytes at one time, and only outgoing ones at another.
  *
  * Invariant: reads begin faster than the link has carried chunks, and none waits for the end of another. So a slow or
- * stalled upload delays nobody.
+ * stalled upload delays no other.
  */
 
 import { Semaphore } from '../../../base/async/semaphore.ts'

@@ -48,6 +48,7 @@ import { logFaultOf } from '../model/members/log-faults.ts'
 import { workOf } from '../wire/task-reports.ts'
 import { scrubProgress } from '../model/disks/scrub.ts'
 import { endpointOf } from './endpoint/admin.ts'
+import { undoStatusOf } from './undo/admin.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 
@@ -311,6 +312,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     erasure: reply.erasure ? pick(reply.erasure, 'buckets', 'codedBytes', 'savedBytes', 'returningBytes') : null,
     backup: backupClaimOf(reply.backup),
     ...(reply.endpoint && { endpoint: endpointOf(reply.endpoint) }),
+    ...(reply.undo && { undo: undoStatusOf(reply.undo) }),
     lastBackup: reply.lastBackup ? lastBackupOf(reply.lastBackup) : null,
     space: reply.space ? spaceOf(reply.space) : null,
     incidents: reply.incidents.map(incidentOf),
@@ -355,15 +357,16 @@ function spaceOf(space: holdfast.v1.SpaceUsage): SpaceUsage {
     backupBytes: backup,
     downloadBytes: download,
     heldBytes: held,
+    undoBytes: undo,
   } = space
   return {
     liveBytes: space.liveBytes,
-    reclaimableBytes: pending + grace + backup + download + held,
+    reclaimableBytes: pending + grace + backup + download + held + undo,
     freeBytes: space.freeBytes,
     ...(space.usable && { usable: usableOf(space.usable) }),
     ...(typeof space.daysLeft === 'number' && { daysLeft: space.daysLeft }),
     ...(typeof space.metadataDaysLeft === 'number' && { metadataDaysLeft: space.metadataDaysLeft }),
-    reclaimable: { pending, grace, backup, download, held },
+    reclaimable: { pending, grace, backup, download, held, undo },
   }
 }
 

@@ -35,6 +35,7 @@ import { createMasterKeyAdmin } from '../master-key/admin.ts'
 import { isInStatus } from '../call/existence.ts'
 import { forLongWork } from '../call/long-work.ts'
 import { createEndpointAdmin } from '../endpoint/admin.ts'
+import { createUndoAdmin } from '../undo/admin.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
 const changeMs = 80_000
@@ -133,6 +134,7 @@ export function createAdmin(
     alerts: createAlertsAdmin(env, meta),
     drills: createDrillsAdmin(env, meta),
     defaults: createDefaultsAdmin(env, meta),
+    undo: createUndoAdmin(env, meta),
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),
     nodes: createNodes(env, meta),

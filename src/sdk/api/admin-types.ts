@@ -26,6 +26,7 @@ import type { HistoryEvidence, HistoryReport, HistoryVerdict } from '../../model
 import type { LogFault } from '../../model/members/log-faults.ts'
 import type { WorkProgress } from '../../model/tasks/progress.ts'
 import type { EndpointAdmin, EndpointStatus } from '../endpoint/types.ts'
+import type { UndoAdmin, UndoStatus } from '../undo/types.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -244,6 +245,8 @@ export interface ClusterStatus {
   readonly lastBackup: LastBackup | null
   /** Absent without an address or a public URL. */
   readonly endpoint?: EndpointStatus
+  /** Absent below cluster version 6. */
+  readonly undo?: UndoStatus
   /** Null when there is no leader, it runs an older version, or no disk has reported to it. */
   readonly space: SpaceUsage | null
   /** Open and recently closed incidents, newest first, without their decisions. */
@@ -542,6 +545,7 @@ export interface Admin extends ClockAdmin, TaskAdmin, EnrollmentAdmin {
   testWrites(options?: CallLimits): Promise<readonly DiskWriteTest[]>
   readonly meta: MetaAdmin
   readonly defaults: DefaultsAdmin
+  readonly undo: UndoAdmin
   readonly drills: DrillsAdmin
   readonly releases: ReleasesAdmin
   readonly quotas: QuotaAdmin

@@ -99,5 +99,6 @@ export interface SpaceUsage {
     readonly download: number
     /** Kept by held deletes, or by a `--gc-grace` that the operator set. */
     readonly held: number
+    readonly undo: number
   }
 }

@@ -39,6 +39,7 @@ function defaultsOf({
   encryption,
   minioCompatible,
   virtualHost,
+  undoMs,
 }: holdfast.v1.DefaultsReply): ClusterDefaults {
   return {
     replicas: replicaLimit === noReplicaLimit ? 'fixed' : 'grow',
@@ -47,6 +48,7 @@ function defaultsOf({
     encryption,
     minioCompatible,
     virtualHost,
+    undoMs,
   }
 }
 

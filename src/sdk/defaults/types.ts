@@ -16,6 +16,8 @@ export interface ClusterDefaults {
   readonly minioCompatible: boolean
   /** Servers take BUCKET.NAME under their names. */
   readonly virtualHost: boolean
+  /** The period of undo for buckets without their own. 0: off. `admin.undo.set` changes it. */
+  readonly undoMs: number
 }
 
 /** A default that is left out stays as it is. */

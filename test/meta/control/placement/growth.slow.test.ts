@@ -150,6 +150,7 @@ describe('replicas that grow', () => {
       encryption: false,
       minioCompatible: false,
       virtualHost: false,
+      undoMs: 0,
     })
     const lowered = await failureOf(cluster.run(store.admin.defaults.set({ lowerReplicas: true })))
     expect(lowered.code).to.equal('CONDITION_FAILED')

@@ -43,9 +43,11 @@ import { addVolumeCommands } from './volumes/volume-commands.ts'
 import { addClockCommands } from './admin/clock.ts'
 import { addDefaultsCommands } from './settings/defaults.ts'
 import { addAddressCommands } from './endpoint/address-commands.ts'
+import { addEraseCommand } from './undo/erase-command.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
   addBucketCommands(program, surroundings)
+  addEraseCommand(program, surroundings)
   addApplyCommand(program, surroundings)
   addWatchCommand(program, surroundings)
   addChunkCommands(program, surroundings)

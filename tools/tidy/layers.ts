@@ -95,6 +95,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'sdk/tasks/types.ts',
       'cli/bucket-settings.ts',
       'cli/erasure/text.ts',
+      'cli/undo/text.ts',
       'cli/replication/lag-tables.ts',
       'cli/volumes/tables.ts',
       'sdk/api/replication/job-types.ts',

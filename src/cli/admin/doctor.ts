@@ -127,7 +127,20 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   if (chunks.degraded === 0) impact.push(...showRepairRoom(status))
   if (status.clusterVersion >= archiveVersion && status.archives === undefined)
     impact.push(`${noArchive}: see "holdfast help archive"`)
+  if (await lacksUndo(run, status))
+    impact.push(
+      'deletes and overwrites are final without undo or versioning: "holdfast defaults set --undo 7d" turns undo on',
+    )
   return impact
+}
+
+/** True for a cluster of `holdfast server` without the default that a new one gets. */
+async function lacksUndo(run: Run, { undo }: ClusterStatus): Promise<boolean> {
+  if (undo?.defaultPeriodMs !== 0 || (undo.bucketsOn > 0 && undo.bucketsOff === 0)) return false
+  const list = await run.store.admin.machines
+    .list({ ...run.limits, timeoutMs: readMs, adaptiveTimeout: true })
+    .catch(() => undefined)
+  return list?.machines.some(({ role }) => role !== null) === true
 }
 
 /** A review that fails must not hide the rest of the diagnosis. */

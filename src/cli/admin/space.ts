@@ -8,6 +8,7 @@ import type { BackupClaim } from '../../sdk/api/space-types.ts'
 import { repairRoomOf } from '../../sdk/disks/repair-room.ts'
 import { showUsable } from '../erasure/text.ts'
 import { plural, showBytes, showTime } from '../format.ts'
+import { showUndoStatus } from '../undo/text.ts'
 
 /** The disks whose space counts: those that have reported, have not failed, and are on a node that is not down. */
 export function usableDisks(nodes: readonly StatusNode[]): StatusNode['disks'] {
@@ -27,15 +28,16 @@ export function showSpace({ nodes, space }: ClusterStatus): string {
   return `${used}${isExact ? '' : 'at most '}${free}`
 }
 
-/** Labelled lines: the space, what keeps the reclaimable part, and the newest backup. */
+/** Labelled lines: the space, what keeps the reclaimable part, the reach of undo, and the newest backup. */
 export function showSpaceLines(status: ClusterStatus): string[][] {
   const { space, codes } = status
   const lines = [['space', showSpace(status)]]
   if (space && space.reclaimableBytes > 0) {
-    const { pending, grace, backup: forBackup, download, held } = space.reclaimable
+    const { pending, grace, backup: forBackup, download, held, undo } = space.reclaimable
     const areDeletesHeld = codes.some(({ code }) => code === 'DELETES_HELD')
     const parts = [
       [pending, 'being freed'],
+      [undo, 'kept for undo'],
       [grace, 'in the grace period'],
       [forBackup, 'kept for the newest backup'],
       [download, 'kept for downloads'],
@@ -49,6 +51,7 @@ export function showSpaceLines(status: ClusterStatus): string[][] {
   if (space?.usable) lines.push(['  usable', showUsable(space.usable)])
   const forecast = showForecast(space ?? {})
   if (forecast !== '') lines.push(['  lasts', forecast])
+  if (status.undo) lines.push(['undo', showUndoStatus(status.undo)])
   const backup = showLastBackup(status)
   return backup === undefined ? lines : [...lines, ['backup', backup]]
 }

@@ -24,6 +24,7 @@ import {
 import { examples, showName, table } from '../format.ts'
 import { parseDays, parseOrigin, withOrigins, withUploadRule } from './bucket-rules.ts'
 import { inputName, readText } from './local/text.ts'
+import { addBucketUndoCommand } from '../undo/period.ts'
 
 type DocumentSetting = 'lifecycle' | 'cors' | 'policy'
 
@@ -202,7 +203,9 @@ function addDocumentCommand(parent: Command, surroundings: Surroundings, name: D
 export function addBucketCommands(program: Command, surroundings: Surroundings): void {
   const parent = program
     .command('bucket')
-    .description('show and set versioning, encryption, object lock, lifecycle, CORS, the policy and the change feed')
+    .description(
+      'show and set versioning, undo, encryption, object lock, lifecycle, CORS, the policy and the change feed',
+    )
   withCommon(parent.command('show <bucket>'))
     .description('show the owner and the settings of a bucket')
     .action((bucket: string, flags: CommonOptions) =>
@@ -214,6 +217,7 @@ export function addBucketCommands(program: Command, surroundings: Surroundings):
     .action((bucket: string, state: string, flags: CommonOptions) =>
       configure(surroundings, flags, bucket, { versioning: state === 'on' ? 'Enabled' : 'Suspended' }),
     )
+  addBucketUndoCommand(parent, surroundings)
   withCommon(parent.command('encryption <bucket>'))
     .addArgument(new Argument('<state>').choices(['on', 'off']))
     .description("encrypt new objects under the cluster's master key; stored objects stay as they are")

@@ -246,7 +246,12 @@ export function addObjectCommands(program: Command, surroundings: Surroundings):
     .option('-r, --recursive', 'remove a whole prefix')
     .option('--yes', 'with -r: confirm the removal of everything in a bucket')
     .option('--if-match <etag>', 'only when the object has this etag or version')
-    .addOption(versionIdOption('remove this version or delete marker permanently').conflicts(['recursive', 'ifMatch']))
+    .addOption(
+      versionIdOption('remove this version or delete marker; only undo can bring it back').conflicts([
+        'recursive',
+        'ifMatch',
+      ]),
+    )
     .option('--bypass-governance', 'with --version-id: remove a version under GOVERNANCE retention')
     .option('--dry-run', dryRunHelp)
     .action((target: string, flags: RemoveFlags) => {

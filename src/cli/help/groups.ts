@@ -16,7 +16,9 @@ export const firstCommands: Readonly<Record<string, string>> = {
 }
 
 const groups: Readonly<Record<string, readonly string[]>> = {
-  'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert sync watch share chunk'.split(' '),
+  'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert erase sync watch share chunk'.split(
+    ' ',
+  ),
   'Use block volumes:': ['volume'],
   'Run a cluster:': ['server', 'up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator'],
   'Check health:': ['status', 'doctor', 'alert', 'usage', 'console', 'incident', 'fsck', 'tasks', 'clock'],

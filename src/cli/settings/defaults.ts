@@ -1,4 +1,4 @@
-/** `defaults`: shows and sets the replicas of new data and the settings of new buckets. */
+/** `defaults`: shows and sets the replicas of new data, the period of undo and the settings of new buckets. */
 
 import { type Command, Option } from 'commander'
 import { type ReplicaMode, replicaModes } from '../../model/disks/replica-limit.ts'
@@ -7,6 +7,8 @@ import { type ObjectOwnership, objectOwnerships } from '../../model/objects/buck
 import type { ClusterDefaults } from '../../sdk/defaults/types.ts'
 import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, table } from '../format.ts'
+import { parsePeriod, setPeriod, shorteningHelp, showLoss } from '../undo/period.ts'
+import { showPeriod } from '../undo/text.ts'
 
 interface SetFlags extends CommonOptions {
   readonly replicas?: ReplicaMode
@@ -15,6 +17,8 @@ interface SetFlags extends CommonOptions {
   readonly minioCompatible?: 'on' | 'off'
   readonly virtualHost?: 'on' | 'off'
   readonly lowerReplicas?: boolean
+  readonly undo?: string
+  readonly yes?: boolean
 }
 
 function showDefaults(defaults: ClusterDefaults): string {
@@ -26,6 +30,7 @@ function showDefaults(defaults: ClusterDefaults): string {
       ['encryption', defaults.encryption ? 'on' : 'off'],
       ['MinIO compatible', defaults.minioCompatible ? 'on' : 'off'],
       ['virtual host', defaults.virtualHost ? 'on' : 'off'],
+      ['undo', showPeriod(defaults.undoMs)],
     ],
   )
 }
@@ -41,7 +46,7 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
       }),
     )
   withCommon(defaults.command('set'))
-    .description('change the defaults; existing buckets stay as they are')
+    .description('change the defaults; only --undo also applies to existing buckets')
     .addOption(
       new Option('--replicas <mode>', 'grow: one for each disk, up to three; fixed: three').choices(replicaModes),
     )
@@ -56,11 +61,13 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
     .addOption(
       new Option('--virtual-host <state>', 'servers take BUCKET.NAME under their names').choices(['on', 'off']),
     )
+    .option('--undo <period>', 'how long buckets without their own period keep deleted data: 1h to 90d, or off')
+    .option('--yes', shorteningHelp)
     .option('--lower-replicas', 'after disks were removed: give new data only as many replicas as disks are left')
     .addHelpText('after', examples('holdfast defaults set --replicas grow --object-ownership BucketOwnerEnforced'))
     .action((flags: SetFlags) =>
       runWithStore(surroundings, flags, async (run) => {
-        const { replicas, objectOwnership, lowerReplicas } = flags
+        const { replicas, objectOwnership, lowerReplicas, undo, yes: confirm } = flags
         const change = {
           replicas,
           objectOwnership: objectOwnership === 'none' ? null : objectOwnership,
@@ -69,10 +76,14 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
           virtualHost: flags.virtualHost && flags.virtualHost === 'on',
           lowerReplicas,
         }
-        if (Object.values(change).every((value) => value === undefined))
+        const hasChange = Object.values(change).some((value) => value !== undefined)
+        if (!hasChange && undo === undefined)
           throw new StoreError('USAGE', 'nothing to set: "holdfast defaults set --help" lists the options')
-        const found = await run.store.admin.defaults.set(change, run.limits)
-        run.result(found, showDefaults(found))
+        // Undo goes first, so that nothing changes if it needs --yes.
+        const loss = undo === undefined ? {} : await setPeriod(run, { periodMs: parsePeriod(undo), confirm })
+        const { admin } = run.store
+        const found = await (hasChange ? admin.defaults.set(change, run.limits) : admin.defaults.get(run.limits))
+        run.result({ ...found, ...loss }, showLoss(loss) + showDefaults(found))
       }),
     )
 }

@@ -63,7 +63,7 @@ function keptBy(target: RemoveTarget, { code, details, message }: StoreError): K
   return { ...target, cause, message: cause === 'locked' ? 'it is under a retention or a legal hold' : message }
 }
 
-/** With `versions`, it removes every version and delete marker permanently. It never bypasses a lock. */
+/** With `versions`, it removes every version and delete marker. It never bypasses a lock. */
 export async function removeStep(store: Store, input: Input, limits: CallLimits): Promise<RemovalStep> {
   const bucket = input.userBucket()
   const { targets, ...rest } = await targetsOf(store, input, limits)

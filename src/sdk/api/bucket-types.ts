@@ -36,7 +36,7 @@ export interface ConfigureBucketOptions extends CallLimits {
 }
 
 export interface ExpiryGroup {
-  /** In a bucket with versioning, a `current` version gets a delete marker. The others are removed permanently. */
+  /** In a bucket with versioning, a `current` version gets a delete marker. The others are removed. */
   readonly kind: 'current' | 'noncurrent' | 'marker' | 'upload'
   readonly count: number
   /** Uploads count as 0. */

@@ -16,7 +16,7 @@ const listedMax = 1000
 /** The leader reads the kept versions before it answers. */
 const scanMs = 60_000
 
-const nothingErased: EraseTotals = {
+export const nothingErased: EraseTotals = {
   live: 0,
   kept: 0,
   bytes: 0,

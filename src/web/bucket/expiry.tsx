@@ -6,17 +6,20 @@ import type { BucketDetails, ExpiryGroup, ExpiryPreview } from '../../sdk/api/bu
 import { showCount } from '../labels.tsx'
 import { counted } from '../objects/bulk.tsx'
 
+const removed = 'deleted permanently unless undo is on'
+
 function fateOfCurrent({ config, hidden = [] }: BucketDetails): string {
-  if (hidden.includes('versioning')) return 'deleted permanently, unless the bucket has versioning'
+  if (hidden.includes('versioning')) return 'deleted permanently, unless the bucket has versioning or undo'
   if (config.versioning === 'Enabled') return 'hidden by a delete marker, and kept as older versions'
-  return config.versioning === undefined ? 'deleted permanently' : 'deleted, and permanently if they have no version id'
+  return config.versioning === undefined
+    ? removed
+    : 'deleted, and permanently if they have no version id and undo is off'
 }
 
 function describeGroup({ kind, count, bytes }: ExpiryGroup, details: BucketDetails): string {
   if (kind === 'marker') return `${counted(count, 'delete marker')}: removed`
   if (kind === 'upload') return `${counted(count, 'unfinished upload')}: aborted`
-  const [noun, fate] =
-    kind === 'current' ? ['object', fateOfCurrent(details)] : ['older version', 'deleted permanently']
+  const [noun, fate] = kind === 'current' ? ['object', fateOfCurrent(details)] : ['older version', removed]
   return `${counted(count, noun)} (${showBytes(bytes)}): ${fate}`
 }
 

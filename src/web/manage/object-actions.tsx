@@ -48,7 +48,7 @@ export function ObjectActions({ bucket, name, may, onDeleted }: ObjectActionsPro
       )}
       {may({ action: 'DeleteObject', bucket, key: name }) && (
         <Action label="Delete" title={`Delete ${showName(name)}`} danger run={run}>
-          <p>The object is deleted from bucket {bucket} permanently, unless the bucket has versioning.</p>
+          <p>The object is deleted from bucket {bucket} permanently, unless the bucket has versioning or undo.</p>
         </Action>
       )}
     </div>

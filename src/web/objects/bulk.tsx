@@ -171,15 +171,16 @@ function Removal({ selection, versions, total, onEnd }: RemovalProps): VNode {
 function consequenceOf(details: BucketDetails | undefined, versions: boolean, hasFolders: boolean): string {
   if (versions) {
     const uncounted = hasFolders ? ', also those of objects that were deleted before and are not counted here' : ''
-    return `Every version and delete marker is deleted permanently${uncounted}. Versions under object lock stay.`
+    return `Every version and delete marker is deleted${uncounted}. That is permanent unless undo is on. Versions under object lock stay.`
   }
-  if (details === undefined) return 'They are deleted permanently, unless the bucket has versioning.'
+  if (details === undefined) return 'They are deleted permanently, unless the bucket has versioning or undo.'
   const { versioning } = details.config
-  if (versioning === undefined) return 'The bucket has no versioning, so they are deleted permanently.'
+  if (versioning === undefined)
+    return 'The bucket has no versioning, so they are deleted permanently unless undo is on.'
   if (versioning === 'Enabled') {
     return 'The bucket has versioning: each object gets a delete marker. Its versions stay, use space and can be restored.'
   }
-  return 'Versioning is suspended: objects without a version id are deleted permanently. Other versions stay and use space.'
+  return 'Versioning is suspended: objects without a version id are deleted permanently unless undo is on. Other versions stay and use space.'
 }
 
 /** `onEnd` is called when deleting has ended, even if the dialog was closed before. */

@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import { showUsable } from '../../cli/erasure/text.ts'
 import { showBytes } from '../../cli/format.ts'
+import { showUndoStatus } from '../../cli/undo/text.ts'
 import type { GrowthPoint, LiveState } from '../../console/protocol.ts'
 import { showTrend } from '../../console/trend.ts'
 import { showForecast } from '../../model/disks/space.ts'
@@ -77,6 +78,7 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
             </small>
           </p>
           {space?.usable && <p>Usable: {showUsable(space.usable)}.</p>}
+          {status.undo && <p>Undo: {showUndoStatus(status.undo)}.</p>}
           <SpaceBar capacity={capacity} space={space} />
         </>
       )}

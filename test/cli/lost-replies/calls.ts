@@ -32,6 +32,7 @@ export const readingCalls: ReadonlySet<string> = new Set<SessionCall>([
   'clockStatus',
   'compareSecrets',
   'getDefaults',
+  'getUndo',
   'bucketUsage',
   'userUsage',
   'listRequestLimits',

@@ -134,6 +134,9 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/CompareSecrets': [[admins, {}]],
   'Meta/GetDefaults': [[monitors, {}]],
   'Meta/SetDefaults': [[admins, {}]],
+  'Meta/GetUndo': [[admins, {}]],
+  'Meta/SetUndo': [[admins, { bucket: 'missing' }]],
+  'Meta/Erase': [[admins, { bucket: 'missing', dryRun: true }]],
   'Meta/BucketUsage': [
     [clients, {}],
     [readers, { name: 'missing' }],

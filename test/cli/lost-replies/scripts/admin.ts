@@ -33,6 +33,20 @@ const settings: Script = {
   },
 }
 
+const undo: Script = {
+  name: 'undo and erase',
+  since: 6,
+  run: async (t) => {
+    await t.change('defaults set --undo 7d')
+    for (const key of ['a', 'a', 'b', 'b']) await t.near.admin.put('photos', key, 'content')
+    // A repeated page counts nothing, and the command says so.
+    await t.change('erase photos/a --yes', { says: /^erased(?= 1 live version and 1 deleted| at least)/ })
+    await t.show('ls photos')
+    await t.change('bucket undo photos off', { code: 4, says: /gives up 1 version/ })
+    await t.change('bucket undo photos off --yes', { says: /gave up 1 version/ })
+  },
+}
+
 async function stop(t: Terminal, id: string): Promise<void> {
   t.near.storages.find(({ host }) => host.id === id)?.crash()
   await t.until(async () =>
@@ -119,4 +133,4 @@ const members: Script = {
   },
 }
 
-export const adminScripts: readonly Script[] = [settings, nodes, lastReplicas, members]
+export const adminScripts: readonly Script[] = [settings, undo, nodes, lastReplicas, members]

@@ -17,7 +17,7 @@ import {
   type CopyOperation,
   ifLatest,
   type InternalConditions,
-  wireSourceIp,
+  wireClient,
 } from './call/validate.ts'
 import { wireEncryption } from './encryption/keys.ts'
 import { OpenedVersion } from './read/opened-version.ts'
@@ -49,7 +49,7 @@ export async function copyObject(
   const { encryption } = options
   if (encryption === undefined && from.customerKey === undefined) {
     try {
-      return await steps.commit(byReference(from, to, options, fieldsOf(from, options)))
+      return await steps.commit(copyOperation(from, to, options))
     } catch (error) {
       if (!requiresEncryption(error) || (error as StoreError).outcome !== 'definite') throw error
     }
@@ -67,17 +67,23 @@ export async function copyObject(
   )
 }
 
+/** A copy that shares the chunks and the encryption of its source. */
+export function copyOperation(from: CopySource, to: Target, options: CopyOptions): CommitOperation {
+  return byReference(from, to, options, fieldsOf(from, options))
+}
+
 /** Undefined for a copy that every cluster version can make. */
 function fieldsOf(from: CopySource, options: CopyOptions): holdfast.v1.CopyObject.$Properties | undefined {
-  const { contentType, metadata, sourceIp } = options
-  if (!hasAttributes(options) && (from.versionId ?? from.ifMatch ?? contentType ?? metadata ?? sourceIp) === undefined)
+  const { contentType, metadata } = options
+  const client = wireClient(options)
+  if (!hasAttributes(options) && (from.versionId ?? from.ifMatch ?? contentType ?? metadata ?? client) === undefined)
     return undefined
   return {
     fromVersionId: from.versionId ?? '',
     fromIfMatch: from.ifMatch ?? '',
     attributes: wireAttributes(options),
     contentType: contentType ?? '',
-    ...wireSourceIp(options),
+    ...client,
     ...(metadata && { metadata: { entries: { ...metadata } } }),
   }
 }

@@ -28,7 +28,7 @@ import {
 } from './places.ts'
 import { copyOne, getOne, putOne } from './transfer/single.ts'
 import { Transfer } from './transfer/transfer.ts'
-import { atOption, beginAt, versionIdAt } from './rewind/past.ts'
+import { atOption, beginAt, versionAt } from './rewind/past.ts'
 import { versionIdOption } from './versions.ts'
 import { noneIfDenied } from '../../sdk/buckets.ts'
 
@@ -192,11 +192,11 @@ async function copySingle(run: Run, stores: Stores, { verb, target, flags }: Req
     )
   }
   const range = flags.range === undefined ? undefined : checkedRange(flags.range)
-  const versionId =
+  const version =
     flags.at === undefined
-      ? flags.versionId
-      : await versionIdAt({ ...run, store: stores.from }, source.bucket, source.key, flags.at)
-  return getOne(single, source, { path: text, isDerived, range, versionId }, verb)
+      ? { versionId: flags.versionId }
+      : await versionAt({ ...run, store: stores.from }, source.bucket, source.key, flags.at)
+  return getOne(single, source, { path: text, isDerived, range, ...version }, verb)
 }
 
 /** A shell pattern can name such a link by accident, and `mv` would empty a directory that lies elsewhere. */

@@ -132,11 +132,14 @@ function parseVersion(text: string): number {
 
 export function addRevertCommand(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('revert <object>'))
-    .description('return an object, a prefix or a bucket to an earlier state, also after rm; it removes no version')
-    .addOption(versionIdOption('the version of one object to bring back').conflicts(['at', 'deleteNewer', 'skipAfter']))
+    .description('return an object, a prefix or a bucket to an earlier state, also after a delete or an overwrite')
+    .addOption(
+      versionIdOption('the version of one object to bring back').conflicts(['at', 'deleteNewer', 'skipAfter', 'into']),
+    )
     .addOption(atOption('return bucket[/prefix] to this time'))
     .option('--yes', 'with --at: apply the plan')
-    .option('--delete-newer', 'with --at: add a delete marker to objects that did not exist then')
+    .option('--delete-newer', 'with --at: delete objects that did not exist then')
+    .option('--into <bucket>', 'with --at: bring a removed bucket back under this new name')
     .option(
       '--skip-after <number>',
       'with --at: skip keys that changed after the plan that printed this number',
@@ -145,7 +148,11 @@ export function addRevertCommand(program: Command, surroundings: Surroundings): 
     .option('--dry-run', 'show what would be done, and change nothing')
     .addHelpText(
       'after',
-      examples('holdfast revert photos/2026 --at 2h', 'holdfast revert photos/cat.jpg --version-id 000000000000002a'),
+      examples(
+        'holdfast revert photos/2026 --at 2h',
+        'holdfast revert photos --at 2h --into photos-old',
+        'holdfast revert photos/cat.jpg --version-id 000000000000002a',
+      ),
     )
     .action((target: string, flags: RewindFlags & { readonly versionId?: string; readonly at?: string }) => {
       const { at, versionId } = flags

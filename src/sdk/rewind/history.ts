@@ -1,6 +1,7 @@
 /**
- * Finds each key's state at a time, from the listing of versions. It is the newest version that is dated no later. The
- * order of the versions decides, because their dates need not rise after an import or a correction of the clock.
+ * Finds each key's state at a time, from the listing of versions. It is the newest version that is dated no later and was
+ * not yet removed. The order of the versions decides, because their dates need not rise after an import or a correction
+ * of the clock.
  */
 
 import { nullVersionId } from '../../model/objects/attributes.ts'
@@ -15,59 +16,107 @@ import type { RewindPoint } from './types.ts'
 export type Listed = holdfast.v1.ObjectEntry
 
 export interface KeyHistory {
-  /** The latest version or delete marker, or a common prefix. */
-  readonly latest: Listed
+  readonly key: string
+  /** The latest version or delete marker, or a common prefix. Undefined if all were removed. */
+  readonly latest: Listed | undefined
+  /** The Raft index of the last change of the key's present state. */
+  readonly changedIndex: number
   /** Undefined if the key had no object at the time, or if that is unknown. */
-  past: Listed | undefined
+  readonly past: Listed | undefined
   /** Why the versions do not tell. */
-  unknown: string | undefined
-  /** No older version can change the result. */
-  isSettled: boolean
+  readonly unknown: string | undefined
 }
 
-/** Takes the next older version of the key. */
-function consider(history: KeyHistory, version: Listed, atMs: number, nowMs: number): void {
-  if (history.isSettled) return
-  if (version.modifiedMs > nowMs) {
-    history.unknown = 'a version is dated in the future, so its true time is unknown'
-    history.isSettled = true
-  } else if (version.modifiedMs <= atMs) {
-    const wasReplaced = version.replacedMs !== 0 && version.replacedMs <= atMs
-    history.unknown = wasReplaced ? 'its version of that time was removed' : undefined
-    if (!wasReplaced && !version.isDeleteMarker) history.past = version
-    history.isSettled = true
-  } else if (version.versionId === nullVersionId) {
-    history.unknown = 'it was written later without versioning, which may have replaced its version of that time'
+interface Histories {
+  readonly keys: readonly KeyHistory[]
+  readonly next: string | undefined
+  /** How far undo reached after the last read. 0 without undo. */
+  readonly horizonMs: number
+}
+
+/** Takes the versions of one key, newest first. */
+class KeyScan {
+  readonly key: string
+  readonly #point: RewindPoint
+  #latest: Listed | undefined
+  #removedIndex = 0
+  #found: { readonly past?: Listed; readonly unknown?: string } | undefined
+  #hasLater = false
+  #hasLaterNull = false
+
+  constructor(key: string, point: RewindPoint) {
+    this.key = key
+    this.#point = point
+  }
+
+  /** No older version can change the result. */
+  get isSettled(): boolean {
+    return this.#latest !== undefined && this.#found !== undefined
+  }
+
+  add(version: Listed, nowMs: number): void {
+    const { atMs } = this.#point
+    const { modifiedMs, replacedMs, removedMs } = version
+    if (removedMs === 0) this.#latest ??= version
+    this.#removedIndex = Math.max(this.#removedIndex, version.removedIndex)
+    if (this.#found !== undefined || (removedMs !== 0 && removedMs <= atMs)) return
+    if (modifiedMs > nowMs) this.#found = { unknown: 'a version is dated in the future, so its true time is unknown' }
+    else if (modifiedMs > atMs) {
+      this.#hasLater ||= !version.isDeleteMarker
+      this.#hasLaterNull ||= version.versionId === nullVersionId
+    } else if (replacedMs !== 0 && replacedMs <= atMs) this.#found = { unknown: 'its version of that time was removed' }
+    else this.#found = version.isDeleteMarker || version.isPrefix ? {} : { past: version }
+  }
+
+  history(horizonMs: number): KeyHistory {
+    const latest = this.#latest
+    // A version that becomes the latest again gets a new native version.
+    const changedIndex = latest?.version ?? this.#removedIndex
+    const unknown = this.#found === undefined ? this.#gap(horizonMs) : this.#found.unknown
+    return { key: this.key, latest, changedIndex, past: this.#found?.past, unknown }
+  }
+
+  /** Why a key without a version of that time may have had one. */
+  #gap(horizonMs: number): string | undefined {
+    const { atMs, keptOf } = this.#point
+    if (!(this.#latest === undefined ? this.#hasLater : this.#hasLaterNull)) return undefined
+    if (!keptOf) return 'it was written later without versioning, which may have replaced its version of that time'
+    return atMs < horizonMs ? 'it was written later, and undo does not reach back to that time' : undefined
   }
 }
 
 /** One page of whole keys. Its memory does not depend on the number of versions of a key. */
 export async function readHistories(
   meta: MetaCaller,
-  { bucket, prefix, exact = false, atMs }: RewindPoint,
+  point: RewindPoint,
   { after, limit, delimiter }: PageOptions,
   call: Call,
-): Promise<{ readonly keys: readonly KeyHistory[]; readonly next: string | undefined }> {
+): Promise<Histories> {
+  const { bucket, prefix, exact = false, keptOf: withKeptOf = 0 } = point
   const read = (options: PageOptions, afterVersionId = ''): Promise<holdfast.v1.ListVersionsReply> => {
-    const request = { ...pageRequest(bucket, { prefix, delimiter, ...options }), afterVersionId }
+    const request = { ...pageRequest(bucket, { prefix, delimiter, ...options }), afterVersionId, withKeptOf }
     return meta.call('listVersions', request, { ...call, attemptMs: listMs })
   }
   // A key sorts before all longer keys that begin with it.
   let page = await read({ after, limit: exact ? 1 : limit })
-  const next = exact ? undefined : page.next || undefined
-  const keys: KeyHistory[] = []
-  let last: KeyHistory | undefined
+  let next = exact ? undefined : page.next || undefined
+  const scans: KeyScan[] = []
+  let last: KeyScan | undefined
   for (const entry of page.entries) {
     if (exact && entry.key !== prefix) break
-    if (last?.latest.key !== entry.key) {
-      last = { latest: entry, past: undefined, unknown: undefined, isSettled: entry.isPrefix }
-      keys.push(last)
+    if (last?.key !== entry.key) scans.push((last = new KeyScan(entry.key, point)))
+    last.add(entry, page.timeMs)
+  }
+  while (last?.isSettled === false && page.next === last.key) {
+    if (scans.length > 1) {
+      // The next page begins with this key, which saves a call.
+      scans.pop()
+      next = scans.at(-1)?.key
+      break
     }
-    consider(last, entry, atMs, page.timeMs)
-  }
-  while (last?.isSettled === false && page.next === last.latest.key) {
     page = await read({ after: page.next }, page.nextVersionId)
-    for (const entry of page.entries) if (entry.key === last.latest.key) consider(last, entry, atMs, page.timeMs)
+    for (const entry of page.entries) if (entry.key === last.key) last.add(entry, page.timeMs)
   }
-  return { keys, next }
+  const { horizonMs } = page
+  return { keys: scans.map((scan) => scan.history(horizonMs)), next, horizonMs }
 }

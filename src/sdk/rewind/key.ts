@@ -1,16 +1,17 @@
 /**
- * Returns one key to its past state.
+ * Plans the change that returns one key to its past state.
  *
- * Invariant: the cluster applies the change only on top of the version that was listed, and only while versioning is
- * enabled. So the change hides no concurrent write, and removes no version.
+ * Invariant: the cluster applies the change only to an absent key, or on top of the version that was listed while
+ * versioning or undo is on. So the change hides no concurrent write, and what it replaces can be brought back.
  */
 
 import { toHex } from '../../base/bytes.ts'
-import { type ErrorCode, isStoreError } from '../../model/errors.ts'
-import type { CopyOptions, Store } from '../api/types.ts'
+import { isStoreError } from '../../model/errors.ts'
+import type { CommitOperation, Store } from '../api/types.ts'
 import { headOf, pageEntryOf } from '../attributes/from-wire.ts'
 import { present } from '../call/required-fields.ts'
 import { ifLatest } from '../call/validate.ts'
+import { copyOperation } from '../copy.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { KeyHistory, Listed } from './history.ts'
 import type { RewindOutcome, RewindPoint, RewindStepOptions } from './types.ts'
@@ -22,21 +23,22 @@ export interface KeyContext extends Pick<RewindStepOptions, 'dryRun' | 'deleteNe
   readonly signal: AbortSignal
 }
 
-type Result = Omit<RewindOutcome, 'key'>
+export type Result = Omit<RewindOutcome, 'key'>
 
-/** Any other error would hit the next key too, and ends the step. */
-const keyErrors: readonly ErrorCode[] = [
-  'CONDITION_FAILED',
-  'NOT_FOUND',
-  'CHANGED',
-  'PERMISSION_DENIED',
-  'INVALID_ARGUMENT',
-  'CORRUPT',
-  'DATA_LOST',
-]
+export interface Change {
+  readonly key: string
+  readonly result: Result
+  /** Its operation in a commit with others. Undefined if it is too large for that. */
+  readonly shared: CommitOperation | undefined
+  /** Makes the change in a commit of its own. */
+  alone(): Promise<Result>
+}
 
-async function open({ meta, point, signal }: KeyContext, { key, versionId }: Listed): Promise<Listed> {
-  const request = { bucket: point.bucket, key, versionId, head: true }
+/** These bound the size of a shared commit, and the chunks that the leader checks for it. */
+const sharedLimits = { grantsMax: 8, chunksMax: 64 } as const
+
+async function open({ meta, signal }: KeyContext, bucket: string, { key, versionId }: Listed): Promise<Listed> {
+  const request = { bucket, key, versionId, head: true }
   return present((await meta.call('openObject', request, { signal })).object, 'object')
 }
 
@@ -49,10 +51,11 @@ function attributesOf(entry: Listed): string {
 }
 
 /** Recognizes the copy that an earlier rewind made, so that a repeat adds nothing. */
-async function isCopy(context: KeyContext, latest: Listed, source: Listed): Promise<boolean> {
-  if (latest.isDeleteMarker || latest.size !== source.size) return false
-  if (pageEntryOf(latest).s3Etag !== pageEntryOf(source).s3Etag) return false
-  const current = await open(context, latest)
+async function isCopy(context: KeyContext, latest: Listed, past: Listed): Promise<boolean> {
+  if (latest.isDeleteMarker || latest.size !== past.size) return false
+  if (pageEntryOf(latest).s3Etag !== pageEntryOf(past).s3Etag) return false
+  const { bucket, into = bucket } = context.point
+  const [current, source] = await Promise.all([open(context, into, latest), open(context, bucket, past)])
   // Encrypting the same content again gives other stored bytes.
   if (current.etag !== source.etag && !current.attributes?.encryption) return false
   return attributesOf(current) === attributesOf(source)
@@ -63,55 +66,48 @@ function refusesAcl(error: unknown): boolean {
   return error.code === 'PERMISSION_DENIED' || ['acls-disabled', 'public-blocked'].includes(error.details.reason ?? '')
 }
 
-async function restore(context: KeyContext, latest: Listed, past: Listed): Promise<Result | undefined> {
+async function restore(context: KeyContext, latest: Listed | undefined, past: Listed): Promise<Change> {
   const { store, point, signal } = context
-  const source = await open(context, past)
-  if (await isCopy(context, latest, source)) return undefined
-  if (latest.version > point.skipAfter) return { action: 'changed' }
+  const { bucket, into } = point
   const { key, versionId, size } = past
   const result: Result = { action: 'restore', versionId, size }
-  if (context.dryRun) return result
-  const name = { bucket: point.bucket, key }
+  // A removed bucket may have blocked public ACLs, and its settings do not return.
+  const acl = past.hasNoAcl || into !== undefined ? undefined : headOf(await open(context, bucket, past), bucket).acl
   // A policy may demand one of the usual conditions, and they keep a copy by value out of a shared commit.
-  const usual = latest.isDeleteMarker ? { ifAbsent: true } : { ifMatch: latest.version }
-  const options = { ...usual, [ifLatest]: latest.version, signal }
-  const copy = (more: CopyOptions): Promise<unknown> =>
-    store.copy({ ...name, versionId }, name, { ...options, ...more })
-  const { acl } = headOf(source, point.bucket)
-  try {
-    await copy({ acl })
-    return result
-  } catch (error) {
-    if (acl === undefined || !refusesAcl(error)) throw error
-    await copy({})
-    return { ...result, note: 'without its ACL, which the bucket or your rights do not allow' }
+  const usual = latest === undefined || latest.isDeleteMarker ? { ifAbsent: true } : { ifMatch: latest.version }
+  const options = { ...usual, [ifLatest]: latest?.version, acl, signal }
+  const from = { bucket, key, versionId }
+  const to = { bucket: into ?? bucket, key }
+  const alone = async (): Promise<Result> => {
+    try {
+      await store.copy(from, to, options)
+      return result
+    } catch (error) {
+      if (acl === undefined || !refusesAcl(error)) throw error
+      await store.copy(from, to, { ...options, acl: undefined })
+      return { ...result, note: 'without its ACL, which the bucket or your rights do not allow' }
+    }
   }
+  const isSmall = (acl?.length ?? 0) <= sharedLimits.grantsMax && past.chunks <= sharedLimits.chunksMax
+  return { key, result, shared: isSmall ? copyOperation(from, to, options) : undefined, alone }
 }
 
-async function settle(context: KeyContext, { latest, past, unknown }: KeyHistory): Promise<Result | undefined> {
-  const { store, point, signal } = context
+function remove({ store, point, signal }: KeyContext, { key, version }: Listed): Change {
+  const result: Result = { action: 'delete' }
+  const shared = { delete: { bucket: point.bucket, key, ifMatch: version, [ifLatest]: version } }
+  return { key, result, shared, alone: () => store.commit([shared], { signal }).then(() => result) }
+}
+
+/** Undefined if the key is as it was. It changes nothing. */
+export async function planKey(context: KeyContext, history: KeyHistory): Promise<Change | Result | undefined> {
+  const { latest, past, unknown } = history
   if (unknown !== undefined) return { action: 'unknown', note: unknown }
-  if (past !== undefined) return past === latest ? undefined : restore(context, latest, past)
-  if (latest.isDeleteMarker) return undefined
-  if (context.deleteNewer !== true) return { action: 'newer' }
-  const { key, version } = latest
-  if (version > point.skipAfter) return { action: 'changed' }
-  const target = { bucket: point.bucket, key, ifMatch: version, [ifLatest]: version }
-  if (!context.dryRun) await store.commit([{ delete: target }], { signal })
-  return { action: 'delete' }
-}
-
-/** Undefined if the key is as it was. */
-export async function rewindKey(context: KeyContext, history: KeyHistory): Promise<RewindOutcome | undefined> {
-  const { key } = history.latest
-  try {
-    const result = await settle(context, history)
-    return result && { key, ...result }
-  } catch (error) {
-    if (!isStoreError(error) || error.outcome !== 'definite' || !keyErrors.includes(error.code)) throw error
-    const { code, message, details } = error
-    if (details.reason === 'bucket-state' || details.reason === 'no-bucket') throw error
-    if (code === 'CONDITION_FAILED' && details.reason === undefined) return { key, action: 'changed' }
-    return { key, action: 'failed', code, note: message }
+  const hasChanged = history.changedIndex > context.point.skipAfter
+  if (past !== undefined) {
+    if (past === latest || (latest !== undefined && (await isCopy(context, latest, past)))) return undefined
+    return hasChanged ? { action: 'changed' } : restore(context, latest, past)
   }
+  if (latest === undefined || latest.isDeleteMarker) return undefined
+  if (context.deleteNewer !== true) return { action: 'newer' }
+  return hasChanged ? { action: 'changed' } : remove(context, latest)
 }

@@ -1,32 +1,35 @@
 /** Implements `store.rewind`. It keeps no state: the point and the last key are all that a step needs. */
 
 import { isStoreError, StoreError, withOutcome } from '../../model/errors.ts'
+import { checkBucketName } from '../../model/names.ts'
 import { rewindVersion } from '../../model/objects/attributes.ts'
 import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
 import type { PageOptions } from '../api/object-types.ts'
 import type { CallLimits, Store } from '../api/types.ts'
 import { sleep, within } from '../call/scope.ts'
 import { checkRecord } from '../call/shapes.ts'
-import { checkBucket, checkWholeNumber } from '../call/validate.ts'
+import { checkBucket, checkText, checkWholeNumber } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
 import { pageRequest } from '../versions.ts'
 import { readHistories } from './history.ts'
-import { rewindKey } from './key.ts'
+import { rewindPage } from './page.ts'
 import { checkVersioning, type Settings, warningsOf } from './settings.ts'
+import { findSource, horizonWarning } from './source.ts'
+import { hasTarget, inTarget } from './target.ts'
 import { resolveTime } from './time.ts'
 import type {
   PastEntry,
   Rewind,
+  RewindListOptions,
   RewindOptions,
-  RewindOutcome,
   RewindPoint,
   RewindStart,
   RewindStep,
   RewindStepOptions,
 } from './types.ts'
 
-const keysAtOnce = 32
 const clockWaitMsMax = 4096
 /** The page size of the search for one object below a common prefix. */
 const probeLimit = 50
@@ -49,6 +52,26 @@ function checkPoint(point: RewindPoint): void {
   checkBucket(point.bucket)
   checkWholeNumber(point.atMs ?? Number.NaN, 'atMs')
   checkWholeNumber(point.skipAfter ?? Number.NaN, 'skipAfter')
+  checkWholeNumber(point.keptOf ?? 0, 'keptOf')
+  if (point.into !== undefined) checkInto(point.into)
+}
+
+function checkInto(into: string): void {
+  checkText(into, 'into')
+  checkBucketName(into)
+}
+
+/** The usual advice is to create the bucket, which would take the name that a removed one needs. */
+function explainMissing(bucket: string, lack: string | undefined): (error: unknown) => never {
+  return (error) => {
+    if (lack === undefined || !isStoreError(error) || error.code !== 'NOT_FOUND') throw error
+    throw new StoreError('NOT_FOUND', `bucket ${bucket} does not exist, and ${lack}`, { details: error.details })
+  }
+}
+
+/** Undefined if `begin` has warned already. */
+function lateWarning({ atMs, horizonMs: beforeMs = 0 }: RewindPoint, horizonMs: number): string | undefined {
+  return beforeMs <= atMs && atMs < horizonMs ? horizonWarning(horizonMs) : undefined
 }
 
 export class Rewinder implements Rewind {
@@ -72,27 +95,77 @@ export class Rewinder implements Rewind {
   }
 
   begin(bucket: string, options: RewindOptions): Promise<RewindStart> {
-    const { env, meta } = this.#deps
+    const { meta } = this.#deps
     return this.#within(options, async (signal) => {
-      const { at, prefix = '', readOnly = false } = options
+      const { at, prefix = '', readOnly = false, into } = options
       checkBucket(bucket)
-      const request = pageRequest(bucket, { prefix, limit: 1 })
-      const { timeMs: startedMs, index: skipAfter } = await meta.call('listVersions', request, { signal })
-      const start = { bucket, prefix, atMs: resolveTime(at, startedMs), startedMs, skipAfter }
-      const settings = await this.#store()
-        .buckets.get(bucket, { signal })
-        .catch(ifDenied<Settings>({ config: {}, hidden: ['versioning', 'lifecycle'] }))
-      checkVersioning(bucket, settings, readOnly)
-      const started = { ...start, warnings: warningsOf(settings, start, readOnly) }
-      if (readOnly) return started
-      // An undo tells the changes from what came before by their dates.
-      for (let waitMs = 1; waitMs <= clockWaitMsMax; waitMs *= 2) {
-        await sleep(env.clock, waitMs, signal)
-        if ((await meta.call('listVersions', request, { signal })).timeMs > startedMs) return started
+      if (into !== undefined) checkInto(into)
+      const first = pageRequest(bucket, { prefix, limit: 1 })
+      const { kept, lack, ...source } = await findSource(this.#deps, bucket, at, { signal })
+      const request = { ...first, withKeptOf: kept?.number ?? 0 }
+      const read = (): Promise<holdfast.v1.ListVersionsReply> => meta.call('listVersions', request, { signal })
+      const { timeMs: startedMs, index: skipAfter, horizonMs } = await read().catch(explainMissing(bucket, lack))
+      const atMs = source.atMs ?? resolveTime(at, startedMs)
+      const warnings = [...source.warnings, ...(atMs < horizonMs ? [horizonWarning(horizonMs)] : [])]
+      const undo = kept && { keptOf: kept.number, horizonMs }
+      const start = { bucket, prefix, atMs, startedMs, skipAfter, ...undo, warnings }
+      if (kept?.removedMs) return this.#beginRemoved({ ...start, into: into ?? bucket }, readOnly, signal)
+      if (into !== undefined) {
+        const problem = `--into is for a removed bucket, but that time gives the present bucket ${bucket}`
+        throw new StoreError(
+          'INVALID_ARGUMENT',
+          [problem, ...source.warnings, lack ?? 'choose a time at which the removed one existed'].join('; '),
+        )
       }
-      const problem = 'cluster time does not advance, so a rewind could not be undone'
-      throw new StoreError('CONDITION_FAILED', `${problem}: see "holdfast clock status"`)
+      warnings.push(...(await this.#checkSettings(start, lack, readOnly, signal)))
+      if (!readOnly) await this.#awaitLater(async () => (await read()).timeMs > startedMs, signal)
+      return start
     })
+  }
+
+  async #beginRemoved(
+    point: RewindStart & { readonly into: string },
+    readOnly: boolean,
+    signal: AbortSignal,
+  ): Promise<RewindStart> {
+    const { bucket, into, warnings } = point
+    const removed = `the bucket ${bucket} of that time was removed`
+    if (readOnly) return { ...point, warnings: [...warnings, removed] }
+    await hasTarget({ meta: this.#deps.meta, store: this.#store(), point, signal }, into)
+    const lost =
+      'its settings do not return, such as owner, policy, ACLs, versioning, lock, default encryption and lifecycle'
+    return {
+      ...point,
+      warnings: [...warnings, `${removed}, and its objects come back in a new bucket ${into}: ${lost}`],
+    }
+  }
+
+  /** Returns the warnings. */
+  async #checkSettings(
+    start: RewindStart,
+    lack: string | undefined,
+    readOnly: boolean,
+    signal: AbortSignal,
+  ): Promise<string[]> {
+    const settings = await this.#store()
+      .buckets.get(start.bucket, { signal })
+      .catch(ifDenied<Settings>({ config: {}, hidden: ['versioning', 'lifecycle'] }))
+    const warnings = warningsOf(settings, start, readOnly)
+    if (lack === undefined) return warnings
+    checkVersioning(start.bucket, settings, readOnly, lack)
+    return settings.hidden?.includes('versioning')
+      ? [...warnings, `the bucket may have no versioning, and ${lack}`]
+      : warnings
+  }
+
+  /** An undo tells the changes from what came before by their dates. */
+  async #awaitLater(isLater: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    for (let waitMs = 1; waitMs <= clockWaitMsMax; waitMs *= 2) {
+      await sleep(this.#deps.env.clock, waitMs, signal)
+      if (await isLater()) return
+    }
+    const problem = 'cluster time does not advance, so a rewind could not be undone'
+    throw new StoreError('CONDITION_FAILED', `${problem}: see "holdfast clock status"`)
   }
 
   step(point: RewindPoint, options: RewindStepOptions = {}): Promise<RewindStep> {
@@ -100,32 +173,40 @@ export class Rewinder implements Rewind {
     return this.#within(options, async (signal) => {
       checkPoint(point)
       const { after, limit, dryRun, deleteNewer } = options
-      const { keys, next } = await readHistories(meta, point, { after, limit }, { signal })
+      const page = await readHistories(meta, point, { after, limit }, { signal })
       const context = { meta, store: this.#store(), point, signal, dryRun, deleteNewer }
-      const results: (RewindOutcome | undefined)[] = []
-      const errors: unknown[] = []
-      const queue = keys.entries()
-      const work = async (): Promise<void> => {
-        for (const [at, history] of queue) if (errors.length === 0) results[at] = await rewindKey(context, history)
-      }
-      await Promise.all(Array.from({ length: keysAtOnce }, () => work().catch((error: unknown) => errors.push(error))))
-      // Other keys of the step may have been changed.
-      if (errors.length > 0) throw isStoreError(errors[0]) && !dryRun ? withOutcome(errors[0], 'unknown') : errors[0]
-      const outcomes = results.filter((outcome) => outcome !== undefined)
-      return { outcomes, same: keys.length - outcomes.length, next }
+      const keys =
+        point.into === undefined
+          ? page.keys.filter(({ latest, past, unknown }) => (latest ?? past ?? unknown) !== undefined)
+          : await inTarget(context, point.into, page.keys, after)
+      const outcomes = await rewindPage(context, keys).catch((error: unknown) => {
+        // Other keys of the step may have been changed.
+        throw isStoreError(error) && !dryRun ? withOutcome(error, 'unknown') : error
+      })
+      const warning = lateWarning(point, page.horizonMs)
+      return { outcomes, same: keys.length - outcomes.length, next: page.next, ...(warning && { warning }) }
     })
   }
 
-  async *list(point: RewindPoint, options: PageOptions = {}): AsyncGenerator<PastEntry, void, void> {
+  async *list(
+    point: RewindPoint,
+    options: RewindListOptions & PageOptions = {},
+  ): AsyncGenerator<PastEntry, void, void> {
     checkPoint(point)
     let after: string | undefined
+    let hasWarned = false
+    const onWarning = (warning: string): void => {
+      if (!hasWarned) options.onWarning?.(warning)
+      hasWarned = true
+    }
     do {
       const page = { ...options, after }
-      const { keys, next } = await this.#within(options, (signal) =>
+      const { keys, next, horizonMs } = await this.#within(options, (signal) =>
         readHistories(this.#deps.meta, point, page, { signal }),
       )
-      for (const { latest, past, unknown } of keys) {
-        const { key } = latest
+      const warning = lateWarning(point, horizonMs)
+      if (warning !== undefined) onWarning(warning)
+      for (const { key, latest, past, unknown } of keys) {
         if (unknown !== undefined) yield { kind: 'unknown', key, note: unknown }
         else if (past !== undefined) {
           const { size, etag, version, versionId, modifiedMs, contentType, chunks } = past
@@ -141,14 +222,14 @@ export class Rewinder implements Rewind {
             contentType,
             chunks,
           }
-        } else if (latest.isPrefix && (await this.#hadAny({ ...point, prefix: key }, options)))
+        } else if (latest?.isPrefix && (await this.#hadAny({ ...point, prefix: key }, { ...options, onWarning })))
           yield { kind: 'prefix', key }
       }
       after = next
     } while (after !== undefined)
   }
 
-  #hadAny(point: RewindPoint, limits: CallLimits): Promise<boolean> {
+  #hadAny(point: RewindPoint, limits: RewindListOptions): Promise<boolean> {
     const below = this.list(point, { ...limits, delimiter: undefined, limit: probeLimit })
     return below.next().then(({ done }) => done !== true, ifDenied(true))
   }

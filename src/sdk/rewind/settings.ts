@@ -11,16 +11,20 @@ type Start = Omit<RewindStart, 'warnings'>
 
 const dayMs = 86_400_000
 
-/** For a caller who may not read the setting, the cluster refuses the first change instead. */
-export function checkVersioning(bucket: string, { config, hidden }: Settings, readOnly: boolean): void {
+/** `lack` says why undo does not help. For a caller who may not read the setting, the cluster refuses the first change instead. */
+export function checkVersioning(bucket: string, { config, hidden }: Settings, readOnly: boolean, lack: string): void {
   const { versioning } = config
   if (versioning === 'Enabled' || hidden?.includes('versioning') || (readOnly && versioning !== undefined)) return
   const command = `"holdfast bucket versioning ${bucket} on"`
   const message =
     versioning === undefined
-      ? `bucket ${bucket} has no versioning, so it has kept no history: ${command} keeps it from now on`
-      : `the versioning of bucket ${bucket} is suspended, so a rewind would remove versions: run ${command} first`
+      ? `bucket ${bucket} has no versioning, and ${lack}. ${command} keeps a history from now on`
+      : `the versioning of bucket ${bucket} is suspended, so a rewind would remove versions: run ${command} first (${lack})`
   throw new StoreError('CONDITION_FAILED', message, { details: { reason: 'bucket-state' } })
+}
+
+function undoReaches({ atMs, horizonMs }: Start): boolean {
+  return horizonMs !== undefined && horizonMs <= atMs
 }
 
 function* ruleWarnings(rule: LifecycleRule, start: Start, readOnly: boolean): Generator<string> {
@@ -29,7 +33,7 @@ function* ruleWarnings(rule: LifecycleRule, start: Start, readOnly: boolean): Ge
   const name = `lifecycle rule ${quote(rule.id)} for ${quote(`${start.bucket}/${prefix}`)}`
   if (rule.noncurrentDays !== undefined) {
     const keptMs = rule.noncurrentDays * dayMs
-    if (start.atMs < start.startedMs - keptMs) {
+    if (start.atMs < start.startedMs - keptMs && !undoReaches(start)) {
       yield `${name} may have removed versions that were replaced before ${formatDate(start.startedMs - keptMs)}: such a key is missing, or counts as newer`
     }
     if (!readOnly)
@@ -42,10 +46,14 @@ function* ruleWarnings(rule: LifecycleRule, start: Start, readOnly: boolean): Ge
 
 export function warningsOf({ config, hidden }: Settings, start: Start, readOnly: boolean): string[] {
   const warnings = (config.lifecycle ?? []).flatMap((rule) => [...ruleWarnings(rule, start, readOnly)])
-  if (hidden?.includes('lifecycle')) {
+  if (hidden?.includes('lifecycle') && !undoReaches(start)) {
     warnings.push('you may not read the lifecycle rules of the bucket: a rule may have removed versions of that time')
   }
-  if (config.versioning === 'Suspended') warnings.push('versioning is suspended, so the history may be incomplete')
+  if (config.versioning === 'Suspended') {
+    if (!undoReaches(start)) warnings.push('versioning is suspended, so the history may be incomplete')
+    if (!readOnly)
+      warnings.push("versioning is suspended, so a change replaces the key's null version, which only undo keeps")
+  }
   if (!readOnly && config.objectLock?.defaultRetention !== undefined) {
     warnings.push("each restored object gets the bucket's default retention, counted from now")
   }

@@ -1,4 +1,4 @@
-/** The public types of `store.rewind` (docs/operating/rewind.md). Its calls need cluster version 5. */
+/** The public types of `store.rewind` (docs/operating/rewind.md). Its calls need cluster version 5, and 6 for undo. */
 
 import type { ErrorCode } from '../../model/errors.ts'
 import type { CallLimits } from '../api/call-limits.ts'
@@ -10,6 +10,8 @@ export interface RewindOptions extends CallLimits {
   readonly prefix?: string | undefined
   /** The point is only listed, so suspended versioning is allowed. */
   readonly readOnly?: boolean | undefined
+  /** For a removed bucket: the name under which it comes back. Default: its own. */
+  readonly into?: string | undefined
 }
 
 /** Some keys at a time in the past. */
@@ -21,6 +23,12 @@ export interface RewindPoint {
   readonly atMs: number
   /** A key with a higher native version has changed since `begin`, and is skipped. */
   readonly skipAfter: number
+  /** The bucket's number, if the versions that undo keeps are used. */
+  readonly keptOf?: number | undefined
+  /** With `keptOf`: how far undo reached at `begin`. The state of an earlier time may be incomplete. */
+  readonly horizonMs?: number | undefined
+  /** Set if the bucket was removed: the new bucket for its objects. The first step that restores one creates it. */
+  readonly into?: string | undefined
 }
 
 export interface RewindStart extends RewindPoint {
@@ -32,7 +40,7 @@ export interface RewindStart extends RewindPoint {
 
 export interface RewindStepOptions extends CallLimits {
   readonly dryRun?: boolean | undefined
-  /** Adds a delete marker to each object that did not exist at the time. */
+  /** Deletes each object that did not exist at the time. */
   readonly deleteNewer?: boolean | undefined
   /** The `next` of the previous step. */
   readonly after?: string | undefined
@@ -62,6 +70,14 @@ export interface RewindStep {
   readonly same: number
   /** Undefined after the last step. */
   readonly next?: string | undefined
+  /** Set if undo has given up that time since `begin`, so that keys may be missing. */
+  readonly warning?: string | undefined
+}
+
+export interface RewindListOptions extends CallLimits {
+  readonly delimiter?: string | undefined
+  /** Called at most once, with the `warning` that a step would have. */
+  readonly onWarning?: ((warning: string) => void) | undefined
 }
 
 export type PastEntry =
@@ -70,13 +86,13 @@ export type PastEntry =
   | { readonly kind: 'unknown'; readonly key: string; readonly note: string }
 
 export interface Rewind {
-  /** Fixes the time, and changes nothing. CONDITION_FAILED if the bucket's versioning is not enabled. */
+  /**
+   * Fixes the time, and changes nothing. CONDITION_FAILED if the caller can use neither versioning nor undo.
+   * ALREADY_EXISTS if the bucket of that time was removed, and another has the name for it.
+   */
   begin(bucket: string, options: RewindOptions): Promise<RewindStart>
-  /** Returns the next keys to the point. It only adds versions and delete markers, and can be repeated after a failure. */
+  /** Returns the next keys to the point. Versioning or undo keeps what it replaces. It can be repeated after a failure. */
   step(point: RewindPoint, options?: RewindStepOptions): Promise<RewindStep>
   /** The objects of that time, in byte order of their keys. The timeout applies to each page. */
-  list(
-    point: RewindPoint,
-    options?: CallLimits & { readonly delimiter?: string | undefined },
-  ): AsyncGenerator<PastEntry, void, void>
+  list(point: RewindPoint, options?: RewindListOptions): AsyncGenerator<PastEntry, void, void>
 }

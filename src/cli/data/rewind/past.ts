@@ -3,7 +3,7 @@
 import { Option } from 'commander'
 import { StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
-import type { ListEntry } from '../../../sdk/api/types.ts'
+import type { ListEntry, StoredVersion } from '../../../sdk/api/types.ts'
 import type { RewindOptions, RewindPoint, RewindStart } from '../../../sdk/rewind/types.ts'
 import { type Run, suggestBucket, warn } from '../../context.ts'
 import { showName } from '../../format.ts'
@@ -27,7 +27,8 @@ export async function* listAt(
   point: RewindPoint,
   delimiter: string | undefined,
 ): AsyncGenerator<ListEntry, void, void> {
-  for await (const entry of run.store.rewind.list(point, { ...run.limits, delimiter })) {
+  const onWarning = (warning: string): void => warn(run.surroundings, warning)
+  for await (const entry of run.store.rewind.list(point, { ...run.limits, delimiter, onWarning })) {
     if (entry.kind === 'unknown') warn(run.surroundings, `${showName(entry.key)} is left out: ${entry.note}`)
     else if (entry.kind === 'prefix') yield { isPrefix: true, bucket: point.bucket, key: entry.key }
     else {
@@ -37,12 +38,26 @@ export async function* listAt(
   }
 }
 
+/** The id `null` names the new object once the listed one is overwritten. */
+export function checkListed(object: StoredVersion, etag: string): StoredVersion {
+  if (object.etag === etag) return object
+  throw new StoreError(
+    'CHANGED',
+    `${quote(`${object.bucket}/${object.key}`)} was just overwritten: run the command again`,
+  )
+}
+
 /** Throws NOT_FOUND if the key had no object at the time. */
-export async function versionIdAt(run: Run, bucket: string, key: string, at: string): Promise<string> {
+export async function versionAt(
+  run: Run,
+  bucket: string,
+  key: string,
+  at: string,
+): Promise<{ readonly versionId: string; readonly etag: string }> {
   const point = await beginAt(run, bucket, { at, prefix: key })
-  let why = 'check with "holdfast ls --versions", or use -r for a prefix'
+  let why = `check with "holdfast ls ${point.keptOf === undefined ? '--versions' : '--at'}", or use -r for a prefix`
   for await (const entry of run.store.rewind.list({ ...point, exact: true }, run.limits)) {
-    if (entry.kind === 'object') return entry.versionId
+    if (entry.kind === 'object') return { versionId: entry.versionId, etag: entry.etag }
     if (entry.kind === 'unknown') why = entry.note
   }
   throw new StoreError('NOT_FOUND', `${quote(`${bucket}/${key}`)} has no version at ${exactTime(point.atMs)}: ${why}`)

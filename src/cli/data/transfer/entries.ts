@@ -166,7 +166,10 @@ export async function* listObjects(
 ): AsyncGenerator<Entry, void, void> {
   const keys = new Ancestors()
   const { bucket, prefix } = place
-  const listed = 'atMs' in place ? store.rewind.list(place, { signal }) : store.list(bucket, { prefix, signal })
+  const warnings: string[] = []
+  const onWarning = (warning: string): unknown => warnings.push(warning)
+  const listed =
+    'atMs' in place ? store.rewind.list(place, { signal, onWarning }) : store.list(bucket, { prefix, signal })
   for await (const object of listed) {
     const name = object.key.slice(prefix.length)
     if (!('size' in object)) {
@@ -183,6 +186,7 @@ export async function* listObjects(
       keys.add(object.key)
     } else yield { kind: 'excluded', name }
   }
+  for (const warning of warnings) yield { kind: 'failed', name: '', error: new StoreError('CONDITION_FAILED', warning) }
 }
 
 /** True for an object that the filter selects, also if it is a folder marker. */

@@ -9,6 +9,7 @@ import { type Run, suggestBelow, suggestBucket } from '../../context.ts'
 import { makeDirectory, openSource, sourceOf, writeTarget } from '../local/files.ts'
 import { plural, showBytes } from '../../format.ts'
 import { attributesToRestore, checkConditions, progressOf, readObject, relay, removeFile, upload } from './copy.ts'
+import { checkListed } from '../rewind/past.ts'
 import { fileEntry } from './entries.ts'
 import { encodeName, quotePath, showPath } from '../local/names.ts'
 import { checkBucket, hintIfMissing, objectAt, type RemotePlace, type Stores } from '../places.ts'
@@ -91,6 +92,8 @@ export interface FileTarget {
   readonly isDerived: boolean
   readonly range?: ByteRange | undefined
   readonly versionId?: string | undefined
+  /** Of the version, if it was listed. */
+  readonly etag?: string
 }
 
 /** Reads an object into a file, or to stdout for "-". */
@@ -108,6 +111,7 @@ export async function getOne(single: Single, source: RemotePlace, target: FileTa
   const object = await withAdvice(single, source, `use ${verb} -r`, () =>
     stores.from.get(bucket, key, { ...run.limits, range, versionId }),
   )
+  if (target.etag !== undefined) checkListed(object, target.etag)
   const { size, etag, version, length } = object
   const result = { bucket, key, size, etag, version, bytes: length, file: path }
   if (dryRun) return showPlan(single, source.text, path, result)

@@ -34,6 +34,7 @@ import {
   hasContentEtag,
 } from './copy.ts'
 import { DirectoryWriter } from '../local/directory-writer.ts'
+import { checkListed } from '../rewind/past.ts'
 import { type Entry, type FileItem, listObjects, type ObjectItem, type Pair, pairs, walk } from './entries.ts'
 import type { Filter } from '../filter.ts'
 import { checkedUtf8, quotePath, showPath } from '../local/names.ts'
@@ -367,7 +368,8 @@ export class Transfer {
     }
     const open = async ({ object, versionId }: ObjectItem): Promise<StoredVersion | undefined> => {
       const opening = stores.from.get(object.bucket, object.key, { signal: options.signal, versionId })
-      return verb === 'sync' || versionId !== undefined ? opening : opening.catch(ignoreNotFound)
+      if (versionId !== undefined) return checkListed(await opening, object.etag)
+      return verb === 'sync' ? opening : opening.catch(ignoreNotFound)
     }
     if (target.kind === 'local') {
       assert(source.kind === 'object' && this.#writer !== undefined, 'one side of a transfer is a cluster')

@@ -18,6 +18,8 @@ const recheckMs = 10_000
 const growthBytes = 8 * 1024 * 1024
 /** A few requests a second count as idle, and soon add `growthBytes`. So a recent release raises the threshold. */
 const recent = { ms: 600_000, growthBytes: 32 * 1024 * 1024 }
+/** The next burst of large requests must fault the trimmed pages in again, so a pause between two bursts trims nothing. */
+const trimAfterMs = 50_000
 
 export interface Heap {
   residentBytes(): number
@@ -61,7 +63,7 @@ export function releaseWhenIdle(
     lowestBytes = Math.min(lowestBytes, bytes)
     const hasGrown = bytes - lowestBytes >= (nowMs() - releaseMs < recent.ms ? recent.growthBytes : growthBytes)
     if (!hasGrown && !isFragmented) {
-      if (!isTrimDue) return
+      if (!isTrimDue || idleMs < recheckMs || nowMs() - releaseMs < trimAfterMs) return
       isTrimDue = false
       releaseMs = nowMs()
       return heap.trim?.()

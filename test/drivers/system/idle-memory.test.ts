@@ -67,10 +67,12 @@ describe('memory of an idle process', () => {
     expect(run(0, 30, 'idle')).to.equal(release)
   })
 
-  it('is trimmed once after each release', () => {
+  it('is trimmed once after each release, and not in a short pause', () => {
     let trims = 0
     const run = simulated(() => trims++)
-    run(0, 60, 'idle')
+    run(0, 30, 'idle')
+    expect(trims).to.equal(0)
+    run(0, 30, 'idle')
     expect(trims).to.equal(1)
     run(40, 20, 'busy')
     run(0, 3600, 'idle')

@@ -147,7 +147,7 @@ export const metricTable = {
   ),
   holdfast_reclaimable_bytes: gauge(
     'leader',
-    'Replicas of deleted data: pending, grace, backup, download or held.',
+    'Replicas of deleted data: pending, grace, undo, backup, download or held.',
     'claim',
   ),
   holdfast_capacity_bytes: gauge('leader', 'Size of the filesystems in service. A shared one counts once.'),

@@ -93,6 +93,9 @@ export class LiveRecords {
         return mapped(spool, (record) => (isIncluded(getU32(record.key, 2)) ? record : undefined))
       case 'f':
         return mapped(spool, (record) => (this.#buckets.has(getU32(record.key, 2)) ? emptyFeed(record) : undefined))
+      case '2':
+        // A removed bucket keeps its period of undo.
+        return mapped(spool, (one) => (one.key.length === 1 || this.#buckets.has(getU32(one.key, 2)) ? one : undefined))
       case 'E':
         return mapped(spool, erasurePolicy)
       case '9':
@@ -186,8 +189,14 @@ function ifReferenced(record: KvEntry, references: number): KvEntry | undefined 
 
 function countedManifest(record: KvEntry, references: number): KvEntry | undefined {
   if (references === 0) return undefined
-  if (decode(manifestRecord, record.value).references === references) return record
-  return changed(record, manifestRecord, () => ({ references, state: 'committed' as const, trashedMs: 0 }))
+  const manifest = decode(manifestRecord, record.value)
+  if (manifest.references === references && manifest.kept === undefined) return record
+  return changed(record, manifestRecord, () => ({
+    references,
+    state: 'committed' as const,
+    trashedMs: 0,
+    kept: undefined,
+  }))
 }
 
 function emptyFeed(record: KvEntry): KvEntry {

@@ -36,6 +36,8 @@ import { recordField } from '../../sdk/volumes/store-objects.ts'
 import type { Table } from '../types.ts'
 import { letterOf, treatmentOf } from './prefixes.ts'
 import { bucketIn, changed, volumeText } from './records.ts'
+import { clusterUndoRecord, noClusterUndo, undoKeys } from '../../core/meta/undo/schema.ts'
+import { undoVersion } from '../../model/objects/undo.ts'
 
 interface LoadOptions {
   /** The replica limit. It grows as disks are added. */
@@ -85,6 +87,9 @@ export async function loadImage(
   const tx = new Transaction(view, head.index, head.term, head.timeMs)
   if (chunks > 0) tx.put(refillTotalsKey, refillTotalsRecord, { chunks, bytes, totalBytes: bytes })
   tx.put(defaultsKey, defaultsRecord, { ...getDefaults(tx), replicaLimit })
+  if (tx.cluster().version >= undoVersion) {
+    tx.put(undoKeys.cluster, clusterUndoRecord, { ...noClusterUndo, restoredMs: head.timeMs })
+  }
   holdExpiry(tx)
   for (const bucket of head.excluded) unpair(tx, bucket)
   const archives = pauseJobs(tx, head.excluded)

@@ -23,7 +23,7 @@ const prefixes = {
     history: 'Cn Ce Cs Ch Co 1c j 0',
     machines: 'n k i G L S 1m 1t 1p 1D',
     replicas: 'd s v x H I Q 3 1F',
-    garbage: 't g',
+    garbage: 't g ~',
     writers: 'l u O y Jl',
     replies: 'w q e r Dc Dq 7s',
     deliveries: 'f\x01 F\xfe',

@@ -83,6 +83,10 @@ import { type DrillCommand, executeDrillCommand, isDrillCommand } from './drills
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
 import { askForRotatedExport, executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
 import { buildSummaries, clearSummaries } from './summaries/build.ts'
+import { erase } from './undo/erase.ts'
+import { setUndo } from './undo/period.ts'
+import { forgetKept } from './undo/queue.ts'
+import { saveMassDeletes } from './mass-delete/execute.ts'
 
 interface EntryPosition {
   readonly index: number
@@ -205,6 +209,8 @@ function execute(tx: Transaction, command: Command): Reply {
       return removeObjects(tx, command)
     case 'expire':
       return expire(tx, command)
+    case 'erase':
+      return erase(tx, command)
     case 'createUpload':
       return createUpload(tx, command)
     case 'completeUpload':
@@ -249,6 +255,7 @@ type KindWithResult =
   | 'updateObject'
   | 'removeObjects'
   | 'expire'
+  | 'erase'
   | 'createUpload'
   | 'completeUpload'
   | 'changePairing'
@@ -278,6 +285,8 @@ type CommandWithoutResult = Exclude<
 type ClusterKind =
   | 'raiseVersion'
   | 'setQuota'
+  | 'setUndo'
+  | 'forgetKept'
   | 'keepSession'
   | 'closeSession'
   | 'expireSessions'
@@ -293,6 +302,7 @@ type ClusterKind =
   | 'setGateways'
   | 'setProcessMachines'
   | 'setSpaceHistory'
+  | 'saveMassDeletes'
   | 'setBackupClaims'
   | 'setLastBackups'
   | 'inSession'
@@ -385,6 +395,10 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return raiseVersion(tx, command.version)
     case 'setQuota':
       return setQuota(tx, command)
+    case 'setUndo':
+      return setUndo(tx, command)
+    case 'forgetKept':
+      return forgetKept(tx, command)
     case 'keepSession':
       return keepSession(tx, command.session)
     case 'closeSession':
@@ -414,6 +428,8 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return tx.put(keys.gateways(), gatewaysRecord, { gateways: command.gateways })
     case 'setLastBackups':
       return tx.put(keys.lastBackups(), lastBackupsRecord, command.record)
+    case 'saveMassDeletes':
+      return saveMassDeletes(tx, command)
     case 'setSpaceHistory':
       return tx.put(keys.spaceHistory(), spaceHistoryRecord, { pools: command.pools })
     case 'setProcessMachines':

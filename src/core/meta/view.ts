@@ -100,7 +100,8 @@ function isChunkSummary(name: string): boolean {
 }
 
 function isHot(name: string): boolean {
-  return hotPrefixes[name.charCodeAt(0)] === true || isChunkSummary(name)
+  const isUndoTotal = name[0] === '~' && (name[1] === 'b' || name[1] === 'g')
+  return hotPrefixes[name.charCodeAt(0)] === true || isChunkSummary(name) || isUndoTotal
 }
 
 /** The state as seen by one apply group. Create a new view for each group, so that its buffered writes stay bounded. */

@@ -31,7 +31,7 @@ import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNe
 import { replicaRules, withholdRights } from '../replica/access-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
-import { asGateway, type Need, onBucket, onCluster, onListing, type Rights, toListBuckets } from './rights.ts'
+import { asGateway, type Need, onBucket, onCluster, onListing, type Rights, toListBuckets, toUndo } from './rights.ts'
 import { uploadRules, withManifest } from './upload-rules.ts'
 import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 import { boundedCount } from '../rpc/requests.ts'
@@ -214,7 +214,7 @@ export const callRules: CallRules = {
       return reply
     },
   },
-  listVersions: { needs: versionListNeeds },
+  listVersions: { needs: (request) => [...(request.withKeptOf ? [toUndo] : []), ...versionListNeeds(request)] },
   readChanges: {
     needs: ({ bucket, prefix, limit }) =>
       versionListNeeds({ bucket, prefix, limit, delimiter: '', after: '', afterVersionId: '' }),
@@ -281,6 +281,13 @@ export const callRules: CallRules = {
   installCertificate: byPermission,
   getDefaults: byPermission,
   setDefaults: byPermission,
+  getUndo: { readsOnly: true },
+  setUndo: {
+    subject: ({ bucket, periodMs, useDefault }) => `bucket/${bucket || '*'} ${useDefault ? 'default' : periodMs}`,
+  },
+  erase: {
+    subject: ({ bucket, prefix, exact, dryRun }) => `${dryRun ? 'plan ' : ''}${bucket}/${prefix}${exact ? '' : '*'}`,
+  },
   ...usageRules,
   ...taskRules,
   scrubStatus: byPermission,

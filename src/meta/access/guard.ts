@@ -35,6 +35,7 @@ import { Freshness } from './freshness.ts'
 import { anonymous, ownerOf, type Principal } from './principal.ts'
 import { asGateway, denial, type Need, onCluster, type Rights, type SharedRights } from './rights.ts'
 import { isStoredSuccess } from '../../core/meta/schema/replies.ts'
+import { findKept } from '../../core/meta/undo/read.ts'
 
 /** Calls that may wait for a barrier. Callers without a valid credential have their own, smaller share. */
 const waitingMax = { identified: 4_096, unknown: 256 }
@@ -346,7 +347,9 @@ function sharedRightsOf(points: GuardDeps['machine']['points']): SharedRights {
     object: (name, key, versionId) => {
       const bucket = points.bucket(name)
       const isValid = bucket !== undefined && (versionId === '' || isVersionId(versionId))
-      const found = isValid ? points.version(bucket.number, key, versionId) : undefined
+      const found = isValid
+        ? points.version(bucket.number, key, versionId)
+        : findKept(points.records, name, key, versionId)
       return found?.isMarker === false ? found.object : undefined
     },
   }

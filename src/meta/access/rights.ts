@@ -32,6 +32,7 @@ import { limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
 import type { Owner } from '../../model/objects/attributes.ts'
 import { isBarred, type NodePrincipal, type UserPrincipal } from './principal.ts'
+import { isKeptId } from '../../model/objects/undo.ts'
 
 type CredentialAction = (typeof credentialActions)[number]
 
@@ -52,6 +53,8 @@ export interface Need {
   readonly effect?: Effect | undefined
   /** With `gateway`: this user needs no certificate. */
   readonly unlessUser?: Owner
+  /** A right that is needed too. */
+  readonly also?: Need | undefined
   /** A right that is enough too. */
   readonly otherwise?: Need | undefined
 }
@@ -72,6 +75,9 @@ export function onCluster(action: ClusterAction): Need {
   return { action, resource: clusterResource }
 }
 
+/** No right on a bucket reaches what was deleted from it (docs/RULES.md, undo rule 5). */
+export const toUndo: Need = onCluster('holdfast:Undo')
+
 /** For a user's own keys and sessions, which only a Deny forbids. */
 export function selfService(action: CredentialAction): Need {
   return { action, resource: clusterResource, effect: { needsNoAllow: true } }
@@ -89,7 +95,8 @@ export function onKey(action: S3Action, bucket: string, key: string): Need {
 /** An empty `versionId` names the current version. */
 export function onObject(action: S3Action, bucket: string, key: string, versionId = ''): Need {
   const need = { action, resource: objectResource(bucket, key), bucket, object: { key, versionId } }
-  return versionId === '' ? need : { ...need, context: { 's3:VersionId': versionId } }
+  if (versionId === '') return need
+  return { ...need, context: { 's3:VersionId': versionId }, ...(isKeptId(versionId) && { also: toUndo }) }
 }
 
 /** `limit` 0: the largest page. */
@@ -149,6 +156,7 @@ export class Rights {
   }
 
   allows(need: Need): boolean {
+    if (need.also !== undefined && !this.allows(need.also)) return false
     if (this.#contexts.every((context) => this.#allowsIn(context, need))) return true
     return need.otherwise !== undefined && this.allows(need.otherwise)
   }
@@ -257,7 +265,8 @@ export function denial(principal: UserPrincipal | NodePrincipal, need: Need): St
   }
   const prefix = context?.['s3:prefix']
   const name = resource.replace(arnPrefix, '') + (typeof prefix === 'string' && prefix !== '' ? `/${prefix}` : '')
-  const what = resource === clusterResource || name === '*' ? action : `${action} on ${quote(name)}`
+  const own = resource === clusterResource || name === '*' ? action : `${action} on ${quote(name)}`
+  const what = need.also === undefined ? own : `${need.also.action} with ${own}`
   if (isBarred(principal, action)) {
     return new StoreError(
       'PERMISSION_DENIED',

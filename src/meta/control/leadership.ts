@@ -91,12 +91,15 @@ import type { Growth } from './placement/growth.ts'
 import { Summaries } from './summaries/summaries.ts'
 import { Refills } from './refill/refills.ts'
 import { awaitedChunks } from './refill/status.ts'
+import { undoStatus } from './undo/reach.ts'
+import { Undo } from './undo/undo.ts'
+import { MassDeleteWatch } from '../alerts/mass-delete/watch.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
 
 type LeaderStatus = ControlStatus &
-  Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service'> & { jobs: JobsStatus }
+  Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service' | 'undo'> & { jobs: JobsStatus }
 
 /** Call handlers use the public controllers directly. */
 export class Leadership {
@@ -112,6 +115,7 @@ export class Leadership {
   readonly leases: Leases
   readonly garbage: Garbage
   readonly claims: Claims
+  readonly undo: Undo
   readonly space: SpaceReport
   readonly pressure: SpacePressure
   readonly incidents: Incidents
@@ -144,6 +148,7 @@ export class Leadership {
   readonly #restart: ClusterRestart
   readonly lifecycle: Lifecycle
   readonly work: LongWork
+  readonly massDeletes: MassDeleteWatch
   readonly #feedTrimmer: FeedTrimmer
   readonly #scan: Survey
   readonly #clientSessions: ClientSessions
@@ -214,8 +219,10 @@ export class Leadership {
     this.garbage = new Garbage(context)
     this.claims = addClaims(context, this.garbage, this.leases)
     this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims, new SpaceWarnings(context, this))
+    this.undo = new Undo(context, this)
     this.pressure = pressureOf(this, this.garbage, this.#deletes)
     this.work = new LongWork(context, topology)
+    this.massDeletes = new MassDeleteWatch(context)
     this.lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
     this.feedWaiters = new FeedWaiters(context.env.clock)
@@ -245,7 +252,7 @@ export class Leadership {
     return {
       survey: this.#scan,
       discards: new Discards(context, this.repair),
-      clusterChanges: new ClusterChanges(this, this.#deletes, [this.lifecycle, this.#feedTrimmer]),
+      clusterChanges: new ClusterChanges(this, this.#deletes, [this.lifecycle, this.#feedTrimmer, this.undo.expiry]),
       postRepair: this.#postRepair,
       clientSessions: this.#clientSessions,
       growth: this.#growth,
@@ -272,6 +279,7 @@ export class Leadership {
     for (const { reply, effects } of results) {
       for (const effect of effects) routeEffect(this, this.#targets, effect)
       this.erasure.applied(reply)
+      this.massDeletes.applied(reply, effects)
     }
     this.claims.journals.applied()
   }
@@ -281,6 +289,7 @@ export class Leadership {
     this.context.run('follow the cluster time', async () => {
       await this.loaded
       this.garbage.start()
+      this.undo.expiry.start()
       this.lifecycle.start()
       this.#modes.start()
       await this.leases.expirePostdated()
@@ -438,6 +447,7 @@ export class Leadership {
     new SlowDisks(this.context, this.topology).start()
     this.garbage.start()
     this.lifecycle.start()
+    this.undo.expiry.start()
     this.#feedTrimmer.start()
     this.jobs.changed()
     this.#modes.start()
@@ -445,6 +455,7 @@ export class Leadership {
     this.#scan.addAll()
     this.checks.start()
     await step(() => this.#clientSessions.load())
+    await step(() => this.massDeletes.load())
     await step(() => this.incidents.load(this.#loss))
     this.#postRepair.wake()
     if (!this.#scan.usesCounts) await step(() => this.repair.scanShort())
@@ -462,7 +473,8 @@ export class Leadership {
     const reports = { checks, space, work, overdue: this.#overdue, idleUploads: this.lifecycle.idleUploads }
     const status = await controlStatus(context, { ...sources, ...reports, sawAll: () => this.#scan.sawAll })
     const jobs = await this.jobs.status()
-    return { ...status, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }
+    const undo = await undoStatus(context, this.undo.queues)
+    return { ...status, ...undo, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }
   }
 
   #deleting(disk: DiskNumber, chunk: ChunkId): void {

@@ -12,12 +12,16 @@ import { proposeTo } from '../rpc/propose.ts'
 import { rewrapDataKey } from '../state/object-keys.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { keyRingOf } from './ring.ts'
+import { undoKeys } from '../../core/meta/undo/schema.ts'
+import { parseKeptId } from '../../model/objects/undo.ts'
 
 function inheritedFrom(points: MetaPoints, { put, copy }: holdfast.v1.ObjectOperation): Uint8Array | undefined {
   if (put?.part) {
     const bucket = points.bucket(put.bucket)
     return bucket && uploadKeys.upload(bucket.number, put.key, put.part.uploadId)
   }
+  const kept = copy && parseKeptId(copy.fromVersionId)
+  if (kept) return undoKeys.version(kept, copy.fromKey)
   const bucket = copy && points.bucket(copy.fromBucket)
   const source = bucket && points.version(bucket.number, copy.fromKey, copy.fromVersionId)
   if (!source) return undefined

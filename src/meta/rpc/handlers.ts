@@ -88,6 +88,7 @@ import { createMasterKeyCalls } from '../keys/calls.ts'
 import { createHistoryCalls } from '../control/history/calls.ts'
 import { createRefillCalls } from '../control/refill/calls.ts'
 import { createEndpointCalls } from '../endpoint/calls.ts'
+import { createUndoCalls } from '../undo/calls.ts'
 
 /**
  * How many replicas each user may report. A report makes a storage node read a whole chunk, and takes a place in a queue
@@ -173,6 +174,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createGatewayCalls(deps, { barrier, listBuckets: (caller) => bucketList(deps, caller) }),
     ...createUploadCalls(deps, barrier),
     ...createReplicaCalls(deps, { barrier, newestImage: (caller) => newestImage(deps, caller) }),
+    ...createUndoCalls(deps, { barrier, newestImage: (caller) => newestImage(deps, caller) }),
     ...createBatchCalls(deps, barrier, createCalls),
     ...createFeedCalls(deps, barrier),
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
@@ -210,9 +212,9 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
       requireMemberReplica(deps.machine.points, request)
       return {}
     },
-    status: async () => {
+    status: async (_request, _ticket, { rights }) => {
       requireLeader(deps)
-      return statusReader.read(await control.loadedLeader())
+      return statusReader.read(await control.loadedLeader(), rights)
     },
     openSession: async (request) => {
       const reply = await write(toOpenSession(request, now()))

@@ -85,7 +85,9 @@ export async function proposeTo(
     throw withLeader(deps.replicator, error)
   }
   if (reply.ok) return reply
-  if (reply.code === 'NOT_FOUND') await suggestBucket(deps.machine.queries, changesOf(command))
+  // The source of a copy may be a kept version of a removed bucket.
+  if (reply.code === 'NOT_FOUND' && reply.reason !== 'no-version')
+    await suggestBucket(deps.machine.queries, changesOf(command))
   // The outcome of an expired session's calls is unknown.
   if (reply.code === 'SESSION_EXPIRED') throw new StoreError(reply.code, reply.message)
   const details = reasonDetails({ reason: reply.reason ?? '', versionId: reply.versionId ?? '' })

@@ -10,10 +10,16 @@ import { pairingKey, pairingRecord } from '../../core/meta/schema/pairing-record
 import { foreignIdRecord, historyRecord } from '../../core/meta/schema/records.ts'
 import { isOwnVersionId, nullVersionId } from '../../model/objects/attributes.ts'
 import type { MetaQueries } from './queries.ts'
+import { decode } from '../../base/schema.ts'
+import { type KeptRecord, keptRecord, undoKeyParts, undoKeys } from '../../core/meta/undo/schema.ts'
+import { formatKeptId, parseKeptId } from '../../model/objects/undo.ts'
+import { objectRange } from './scan.ts'
 
 export interface ListedVersion extends Version {
   readonly key: string
   readonly versionId: string
+  /** Set if it was removed, and undo keeps it. */
+  readonly kept?: KeptRecord
 }
 
 export interface CommonPrefix {
@@ -30,6 +36,8 @@ export interface VersionRange {
   readonly afterSequence?: number | undefined
   /** Only old versions and delete markers. */
   readonly skipsCurrent?: boolean | undefined
+  /** Also the versions that undo keeps. */
+  readonly withKept?: boolean | undefined
   readonly limit: number
 }
 
@@ -62,25 +70,27 @@ export async function listFoldedVersions(
   const { prefix = '', limit } = range
   // A NUL would match the separator inside the keys of a history.
   if (prefix.includes('\0')) return []
-  const [current, history] = await openCursors(queries, bucket, range, delimiter)
+  const [current, history, kept] = await openCursors(queries, bucket, range, delimiter)
   const out: (ListedVersion | CommonPrefix)[] = []
   while (out.length < limit) {
     check?.()
     const first = current.head ?? (await current.fill())
     const second = history.head ?? (await history.fill())
-    const entry = earlier(first, second)
+    const third = kept && (kept.head ?? (await kept.fill()))
+    const entry = earlier(earlier(first, second), third)
     if (entry === undefined) break
     const folded = foldedPrefix(entry.key, prefix, delimiter)
     out.push(folded === undefined ? entry : { key: folded, isPrefix: true })
-    if (folded === undefined) (entry === first ? current : history).advance()
-    else for (const cursor of [current, history]) cursor.skip(folded)
+    if (folded === undefined) (entry === first ? current : entry === second ? history : kept)?.advance()
+    else for (const cursor of [current, history, kept]) cursor?.skip(folded)
   }
   return out
 }
 
-/** A key's current version comes before its history. */
+/** A key's current version comes before its history. A kept version has the place of its sequence. */
 function earlier(current: ListedVersion | undefined, old: ListedVersion | undefined): ListedVersion | undefined {
   if (current === undefined || old === undefined) return current ?? old
+  if (old.kept && current.key === old.key && sequenceOf(old.object) > sequenceOf(current.object)) return old
   return current.key === old.key || compareBytes(utf8(current.key), utf8(old.key)) < 0 ? current : old
 }
 
@@ -99,7 +109,7 @@ async function openCursors(
   bucket: number,
   range: VersionRange,
   delimiter: string,
-): Promise<[current: Cursor, history: Cursor]> {
+): Promise<[current: Cursor, history: Cursor, kept?: Cursor]> {
   const prefix = utf8(range.prefix ?? '')
   const [currentFrom, historyFrom] = (await startOf(queries, bucket, range, delimiter)).map((from) =>
     from !== undefined && compareBytes(from, prefix) < 0 ? prefix : from,
@@ -113,7 +123,20 @@ async function openCursors(
   const history = new Cursor(historyFrom, batch, async (from, limit) =>
     (await queries.history(bucket, prefix, from, limit)).map(({ key, record }) => listed(key, record)),
   )
-  return [current, history]
+  if (range.withKept !== true) return [current, history]
+  const kept = new Cursor(historyFrom, batch, async (from, limit) => {
+    const entries = await queries.entries({
+      ...objectRange(undoKeys.versionsStart(bucket), prefix, from, limit),
+      limit,
+    })
+    return entries.map(({ key, value }) => {
+      const record = decode(keptRecord, value)
+      const { object, isMarker, replacedMs } = record
+      const versionId = formatKeptId({ bucket, sequence: sequenceOf(object) })
+      return { key: undoKeyParts.name(key), versionId, object, isMarker, replacedMs, kept: record }
+    })
+  })
+  return [current, history, kept]
 }
 
 function listed(key: string, { object, isMarker, replacedMs }: Version): ListedVersion {
@@ -126,6 +149,8 @@ function listed(key: string, { object, isMarker, replacedMs }: Version): ListedV
  */
 async function positionOf(queries: MetaQueries, bucket: number, key: string, versionId: string): Promise<number> {
   const start = Number.MAX_SAFE_INTEGER
+  const kept = parseKeptId(versionId)
+  if (kept !== undefined) return kept.sequence
   if (versionId === nullVersionId) return (await queries.historyHead(bucket, key))?.nullSequence || start
   const isOwnForm = isOwnVersionId(versionId)
   const sequence = Number.parseInt(versionId, 16)

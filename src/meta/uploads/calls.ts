@@ -14,6 +14,7 @@ import { withWriter, writerOf } from '../usage/writer.ts'
 import { toCompleteUpload, toCreateUpload, toUploadName } from './requests.ts'
 import { withSourceIps } from '../feed/source-ips.ts'
 import { keyRingOf } from '../keys/ring.ts'
+import { watchWrite } from '../alerts/mass-delete/calls.ts'
 
 export type UploadCall =
   | 'createUpload'
@@ -37,7 +38,7 @@ export function createUploadCalls(
     const reply = await proposeTo(deps, command, ticket, caller)
     const [object] = reply.kind === 'committed' ? reply.objects : []
     if (reply.kind !== 'committed' || object === undefined) throw unexpected(reply)
-    return { object, facts: reply.facts?.[0] }
+    return { reply, object, facts: reply.facts?.[0] }
   }
   const ring = keyRingOf(env.security, deps.machine.points)
   const read =
@@ -66,7 +67,12 @@ export function createUploadCalls(
       if (request.imported) await withNearVersion(queries, toUploadName(request.upload), request.imported)
       const given = toCompleteUpload(request, env.clock.wallMs(), sumInto)
       const command = { ...given, digests: withStorableChecksum(given.digests, deps.machine.cluster()?.version) }
-      const { object, facts } = await write(withSourceIps(deps, command, [request.sourceIp], caller), ticket, caller)
+      const { reply, object, facts } = await write(
+        withSourceIps(deps, command, [request.sourceIp], caller),
+        ticket,
+        caller,
+      )
+      watchWrite(deps, reply, caller, request.signer)
       return committedEntry(object, facts)
     },
     abortUpload: async (request, ticket, caller) =>

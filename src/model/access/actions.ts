@@ -11,6 +11,7 @@ export const clusterActions = {
   'holdfast:Membership': 'Add and remove meta nodes, raise the cluster version and resume deletes',
   'holdfast:Backup': 'Download the metadata, which holds every name and the encrypted secrets',
   'holdfast:Chunks': 'Put, read and remove chunks by id, which can read the bytes of any object',
+  'holdfast:Undo': 'List, read, restore and erase deleted objects, and set how long they are kept',
   'holdfast:ManageJobs':
     'Add, change and remove replication rules, webhooks and alert targets; read the secrets and notes of rules and webhooks',
   'holdfast:RunJobs': 'Run replication rules and webhooks as a replicator, which reads their secrets and notes',

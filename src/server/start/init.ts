@@ -9,6 +9,7 @@ import type { Store } from '../../sdk/api/types.ts'
 import type { Action } from './action.ts'
 import { type Disk, refusal } from './inspect-disks.ts'
 import { stateFileNames } from './saved-state.ts'
+import { undoPeriods } from '../../model/objects/undo.ts'
 
 /** Paths are absolute and normalized. */
 interface Flags {
@@ -87,6 +88,7 @@ export async function prepareCluster(
       { replicas: 'grow', objectOwnership: 'BucketOwnerEnforced', minioCompatible, virtualHost: true },
       { signal },
     ),
+    admin.undo.set({ periodMs: undoPeriods.defaultMs }, { signal }),
   ])
   await admin.authority.import({ ca: authority.cert, caKey: authority.key, ...keyIds, certificateMs, signal })
 }

@@ -29,6 +29,8 @@ import { type StoredRecord, storedRecord, usageKeys } from '../../../src/core/me
 import { checkStripes, stripesOf } from './stripes/invariants.ts'
 import { checkUploads } from './uploads/kit.ts'
 import type { World } from './world.ts'
+import { entryAt, keptOf } from '../../../src/core/meta/undo/read.ts'
+import { queueRecord, undoKeyParts } from '../../../src/core/meta/undo/schema.ts'
 
 interface Entry {
   readonly key: Uint8Array
@@ -59,6 +61,33 @@ export function checkInvariants(world: World): void {
   checkTotals(world, chunks, uploads.open)
   checkHistories(world)
   checkWriters(world)
+  checkUndo(world)
+}
+
+function checkUndo(world: World): void {
+  const named: string[] = []
+  let entries = 0
+  for (const { key, value } of entriesOf(world, '~b')) {
+    const [bucket, queue] = [undoKeyParts.bucket(key), decode(queueRecord, value)]
+    const totals = { objects: 0, bytes: 0, oldestMs: entryAt(world, bucket, queue.first)?.removedMs ?? 0 }
+    for (let position = queue.first; position < queue.end; position++, entries++) {
+      const entry = entryAt(world, bucket, position)
+      if (entry?.key === '') continue
+      const kept = keptOf(world, bucket, entry)
+      expect(kept?.position, 'the version of an entry').to.equal(position)
+      totals.objects++
+      totals.bytes += kept?.object.size ?? 0
+      named.push(kept?.object.manifest ?? '')
+    }
+    expect(queue).to.include(totals)
+  }
+  expect([world.count('~q'), world.count('~r')]).to.deep.equal([entries, named.length])
+  for (const { key, value } of entriesOf(world, 'm')) {
+    const id = toHex(key.subarray(1))
+    const { kept = 0, references, state } = decode(manifestRecord, value)
+    expect(kept, `kept references of manifest ${id}`).to.equal(named.filter((one) => one === id).length)
+    expect(state === 'kept', `state of manifest ${id}`).to.equal(kept > 0 && references === 0)
+  }
 }
 
 function checkWriters(world: World): void {

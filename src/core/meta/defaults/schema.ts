@@ -18,7 +18,13 @@ const defaultsFields = struct({
   objectOwnership: ownership,
 })
 /** Since cluster version 6: new buckets get default encryption and `minioCompatible`, and servers take BUCKET.NAME. */
-export const defaultsRecord = trailing(defaultsFields, { encrypts: bool, minioCompatible: bool, virtualHost: bool })
+export const defaultsRecord = trailing(defaultsFields, {
+  encrypts: bool,
+  minioCompatible: bool,
+  virtualHost: bool,
+  /** For every bucket without a period of its own (../undo/schema.ts). Absent: off. */
+  undo: struct({ periodMs: uint, sinceMs: uint }),
+})
 export type DefaultsRecord = TypeOf<typeof defaultsRecord>
 
 export const noDefaults: DefaultsRecord = { replicaLimit: noReplicaLimit, objectOwnership: undefined }

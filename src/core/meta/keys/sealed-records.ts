@@ -13,6 +13,7 @@ import { uploadRecord } from '../schema/upload-records.ts'
 import type { Transaction } from '../view.ts'
 import type { Rewrap } from './schema.ts'
 import { checkOfWrapped } from './uses.ts'
+import { keptRecord } from '../undo/schema.ts'
 
 export interface Sealed {
   readonly use: 'dataKey' | 'accessKey' | 'job' | 'authority' | 'alert'
@@ -121,6 +122,12 @@ export const sealedKinds: readonly SealedKind[] = [
     (record, data) => ({ ...record, object: withDataKey(record.object, data) }),
   ),
   kind('o', objectRecord, dataKeyIn, withDataKey),
+  kind(
+    '~r',
+    keptRecord,
+    ({ object }) => dataKeyIn(object),
+    (record, data) => ({ ...record, object: withDataKey(record.object, data) }),
+  ),
 ]
 
 export function sealedKindAt(at: Uint8Array): SealedKind | undefined {

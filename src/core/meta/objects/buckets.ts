@@ -16,6 +16,7 @@ import { putPolicy } from '../stripes/totals.ts'
 import { forgetTraffic } from '../usage/traffic.ts'
 import type { Transaction } from '../view.ts'
 import { forgetLifecyclePass } from '../work/execute.ts'
+import { keepBucket } from '../undo/queue.ts'
 
 /** Keeps the bucket list within one message. The reserved bucket does not count. */
 export const bucketsMax = 10_000
@@ -86,6 +87,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
   tx.put(keys.cluster(), clusterRecord, { ...cluster, buckets: cluster.buckets - 1 })
   removeSettings(tx, name)
   forgetLifecyclePass(tx, name)
+  keepBucket(tx, bucket.number)
 }
 
 /** A user's bucket. Throws NOT_FOUND if it does not exist. */

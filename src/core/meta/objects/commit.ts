@@ -63,6 +63,8 @@ import { countImport, importVersion } from '../replica/import-version.ts'
 import { addPart, countPart } from '../uploads/parts.ts'
 import type { Transaction } from '../view.ts'
 import { checkInheritedDataKey, checkNewDataKey } from '../keys/uses.ts'
+import { isKeptId, undoVersion } from '../../../model/objects/undo.ts'
+import { mustKept } from '../undo/read.ts'
 
 type Put = Extract<Operation, { kind: 'put' }>
 type Copy = Extract<Operation, { kind: 'copy' }>
@@ -248,8 +250,11 @@ function plan<T extends Change>(
 function sourceOf(tx: Transaction, { fromBucket, fromKey }: Copy, options: OperationOptions): ObjectRecord {
   const { fromVersionId = '', fromIfMatch = '*' } = options
   checkKeyAt(tx, fromKey)
-  checkVersionId(fromVersionId, tx.cluster().version)
-  const found = findVersion(tx, mustBucketOrVolumes(tx, fromBucket).number, fromKey, fromVersionId)
+  const isKept = tx.cluster().version >= undoVersion && isKeptId(fromVersionId)
+  if (!isKept) checkVersionId(fromVersionId, tx.cluster().version)
+  const found = isKept
+    ? mustKept(tx, fromBucket, fromKey, fromVersionId)
+    : findVersion(tx, mustBucketOrVolumes(tx, fromBucket).number, fromKey, fromVersionId)
   const { object } = mustHaveContent(found, fromBucket, fromKey, fromVersionId)
   const name = quote(`${fromBucket}/${fromKey}`)
   if ((options.fromVersion ?? object.version) !== object.version) {

@@ -35,6 +35,7 @@ import {
   shownVersionId,
 } from './versions.ts'
 import { getDefaults } from '../defaults/read.ts'
+import { hasUndo } from '../undo/queue.ts'
 
 export interface Named {
   readonly bucket: string
@@ -112,10 +113,10 @@ export function checkCondition(slot: KeySlot, { ifAbsent, ifMatch }: Operation['
   }
 }
 
-/** Refuses a change unless it goes directly on top of the version or delete marker `ifLatest`, and destroys no version. */
+/** Refuses a change unless it goes directly on top of the version or delete marker `ifLatest`, and can be undone. */
 export function checkLatest(tx: Transaction, { bucket, key, settings }: KeySlot, ifLatest: number | undefined): void {
   if (ifLatest === undefined) return
-  if (settings.versioning !== 'Enabled') {
+  if (settings.versioning !== 'Enabled' && !hasUndo(tx, bucket)) {
     refuse(
       'CONDITION_FAILED',
       `the versioning of bucket ${bucket.name} is not enabled: turn it on first`,
@@ -228,6 +229,10 @@ function expiryOf(
 export function retain(tx: Transaction, source: ObjectRecord): void {
   if (!hasManifest(source)) return
   const manifest = getManifest(tx, source.manifest)
+  if (manifest?.state === 'kept') {
+    putManifest(tx, source.manifest, { ...manifest, state: 'committed', references: 1, trashedMs: 0 })
+    return tx.effect({ kind: 'restored', manifest: source.manifest, bytes: manifest.size })
+  }
   if (manifest?.state !== 'committed') {
     expectLost(tx, `manifest ${source.manifest} of an object is committed`)
     refuse('DATA_LOST', 'copy an object: the record of its chunks is lost: restore it from elsewhere')

@@ -1,8 +1,9 @@
 /**
  * A manifest lists the chunks of one object version, in pages. Copies of the object share it.
  *
- * It is `staging` during the upload, `committed` while objects reference it, and `dropping` in the trash. Its chunks
- * are referenced in all three states. Each entry drops one page, which limits the records per command (docs/RULES.md,
+ * It is `staging` during the upload, `committed` while objects reference it, `kept` while only undo does, and
+ * `dropping` in the trash, from which it never returns. Its chunks are referenced in all four states.
+ * Each entry drops one page, which limits the records per command (docs/RULES.md,
  * rule 11). An upload belongs to the lease of its latest page, because a large one uses up many leases.
  *
  * Invariants: every page but the last holds `limits.pageChunksMax` chunks, so a byte's page can be computed from
@@ -100,7 +101,7 @@ export function stagePage(tx: Transaction, staged: StagedPage): void {
   )
   demand(page < manifestPagesMax, `page ${page} of upload ${commitId} is too high: use less than ${manifestPagesMax}`)
   const before = getManifest(tx, commitId)
-  const isAborted = before === undefined ? page > 0 : before.state === 'dropping'
+  const isAborted = before === undefined ? page > 0 : before.state === 'dropping' || before.state === 'kept'
   if (isAborted && tx.cluster().version >= manyLeasesVersion) {
     refuse('FENCED', `upload ${commitId} is not staging any more: write the object again`)
   }
@@ -231,7 +232,7 @@ export function takePage(
   return { size, durable }
 }
 
-/** Drops one reference. The last one moves the manifest to the trash, where its grace period runs from `sinceMs`. */
+/** Drops one reference. After the last one, the manifest is kept or trashed. Its grace period runs from `sinceMs`. */
 export function releaseManifest(tx: Transaction, id: string, sinceMs: number = tx.nowMs): void {
   const manifest = getManifest(tx, id)
   if (manifest === undefined || manifest.references === 0) {
@@ -240,7 +241,27 @@ export function releaseManifest(tx: Transaction, id: string, sinceMs: number = t
   }
   const references = manifest.references - 1
   if (references > 0) putManifest(tx, id, { ...manifest, references })
-  else trashManifest(tx, id, manifest, sinceMs)
+  else if (manifest.kept === undefined) trashManifest(tx, id, manifest, sinceMs)
+  else {
+    putManifest(tx, id, { ...manifest, references, state: 'kept', trashedMs: sinceMs })
+    tx.effect({ kind: 'kept', manifest: id, bytes: manifest.size })
+  }
+}
+
+/** Takes a reference for undo, while the removed version still has its own. */
+export function keepManifest(tx: Transaction, id: string): void {
+  const manifest = getManifest(tx, id)
+  if (manifest?.state === 'committed') putManifest(tx, id, { ...manifest, kept: (manifest.kept ?? 0) + 1 })
+  else expectLost(tx, `manifest ${id} of an object is committed`)
+}
+
+/** Drops a reference of undo. Without `sinceMs`, the other claims count from the removal of the last object. */
+export function releaseKeptManifest(tx: Transaction, id: string, sinceMs?: number): void {
+  const manifest = getManifest(tx, id)
+  if (manifest?.kept === undefined) return expectLost(tx, `manifest ${id} counts its kept versions`)
+  const left = { ...manifest, kept: manifest.kept - 1 || undefined }
+  if (left.kept !== undefined || left.references > 0) putManifest(tx, id, left)
+  else trashManifest(tx, id, left, sinceMs ?? manifest.trashedMs)
 }
 
 /** Drops a part table's reference to a part. */

@@ -42,6 +42,8 @@ import type { Transaction } from '../view.ts'
 import { type Changed, count } from './buckets.ts'
 import { checkUnlocked } from './lock.ts'
 import { checkNewKey } from '../access/bucket-settings.ts'
+import { keepVersion } from '../undo/queue.ts'
+import { noteDisplaced } from '../mass-delete/execute.ts'
 
 /** A key that a command changes. */
 export interface KeySlot {
@@ -213,6 +215,7 @@ export function addVersion(
   if (settings.feed !== undefined) {
     recordChange(tx, slot, isMarker ? 'delete-marker' : 'put', { object: stored, isMarker }, latestSequence(tx, slot))
   }
+  if (destroyed !== undefined) keepVersion(tx, slot, destroyed, sequenceOf(destroyed))
   if (settings.versioning !== undefined) {
     const history = new History(tx, slot)
     if (destroyed !== undefined && destroyed !== current) history.unlink(sequenceOf(destroyed))
@@ -222,6 +225,7 @@ export function addVersion(
   }
   if (!isMarker) tx.put(slot.at, objectRecord, stored)
   else if (current !== undefined) tx.del(slot.at)
+  noteDisplaced(tx, slot, isMarker)
   count(bucket, destroyed, stored)
   countWriters(tx, destroyed, stored)
   queueForErasure(tx, bucket.before.number, key, destroyed, stored)
@@ -229,11 +233,12 @@ export function addVersion(
 }
 
 /**
- * Removes a version or marker permanently. If it was the latest, the next one takes its place. The caller releases its
+ * Removes a version or marker from its key. If it was the latest, the next one takes its place. The caller releases its
  * manifest. A refusal comes before any write.
  */
 export function destroyVersion(tx: Transaction, slot: KeySlot, object: ObjectRecord, bypassGovernance: boolean): void {
   checkUnlocked(tx, slot.key, object, bypassGovernance)
+  keepVersion(tx, slot, object, sequenceOf(object))
   count(slot.bucket, object, undefined)
   countWriters(tx, object, undefined)
   queueForErasure(tx, slot.bucket.before.number, slot.key, object, undefined)
@@ -242,7 +247,10 @@ export function destroyVersion(tx: Transaction, slot: KeySlot, object: ObjectRec
     const at = keys.history(slot.bucket.before.number, slot.key, sequenceOf(object))
     recordChange(tx, slot, 'delete', { object, isMarker: !isCurrent && tx.get(at, historyRecord)?.isMarker === true })
   }
-  if (isCurrent) tx.del(slot.at)
+  if (isCurrent) {
+    tx.del(slot.at)
+    noteDisplaced(tx, slot, true)
+  }
   if (slot.settings.versioning === undefined && isCurrent) return
   const history = new History(tx, slot)
   if (!isCurrent) history.unlink(sequenceOf(object))

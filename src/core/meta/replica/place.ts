@@ -18,6 +18,8 @@ import { keys } from '../schema/keys.ts'
 import { type HistoryRecord, historyRecord, type ObjectRecord, objectRecord } from '../schema/records.ts'
 import { countWriters } from '../usage/stored.ts'
 import type { Transaction } from '../view.ts'
+import { keepVersion } from '../undo/queue.ts'
+import { noteDisplaced } from '../mass-delete/execute.ts'
 
 /** `apply` has only point reads. The leader names a version near the place, so that few steps remain. */
 export const walkMax = 256
@@ -70,6 +72,7 @@ export function placeVersion(tx: Transaction, slot: KeySlot, { object, isMarker,
   recordChange(tx, slot, isMarker ? 'delete-marker' : 'put', { object, isMarker }, latestSequence(tx, slot))
   for (const old of replaces) {
     checkUnlocked(tx, slot.key, old, false)
+    keepVersion(tx, slot, old, sequenceOf(old))
     count(slot.bucket, old, undefined)
     countWriters(tx, old, undefined)
     queueForErasure(tx, slot.bucket.before.number, slot.key, old, undefined)
@@ -97,6 +100,9 @@ export function placeVersion(tx: Transaction, slot: KeySlot, { object, isMarker,
     }
   }
   const after = { ...slot, current: tx.get(slot.at, objectRecord) }
+  // A first copy replays the history from before this bucket existed.
+  const isRecent = object.modifiedMs >= slot.bucket.before.createdMs
+  if (isRecent && slot.current !== undefined && sequence > sequenceOf(slot.current)) noteDisplaced(tx, slot, isMarker)
   if (object.keepsAge === true) dateReplacements(tx, after, object)
   return after
 }

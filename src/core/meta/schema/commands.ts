@@ -57,6 +57,8 @@ import { defaultsCommands } from '../defaults/schema.ts'
 import { ringCommands } from '../keys/schema.ts'
 import { refillCommands } from '../refill/schema.ts'
 import { summaryCommands } from '../summaries/schema.ts'
+import { undoCommands } from '../undo/schema.ts'
+import { type Displaced, massDeleteCommands } from '../mass-delete/schema.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -351,8 +353,10 @@ const commands = {
   ...ringCommands,
   ...roleCommands,
   ...alertCommands,
+  ...massDeleteCommands,
   ...memberCommands,
   ...backupCommands,
+  ...undoCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
 }
@@ -499,6 +503,7 @@ export type Reply = Accepted | Refusal
  * costs time but never safety.
  */
 export type Effect =
+  | Displaced
   | { readonly kind: 'chunk'; readonly chunk: ChunkId; readonly created?: ChunkRecord | undefined }
   | { readonly kind: 'garbage'; readonly chunk: ChunkId; readonly sinceMs: number }
   | { readonly kind: 'trash'; readonly manifest: string; readonly sinceMs: number }
@@ -506,6 +511,9 @@ export type Effect =
   | { readonly kind: 'deleting'; readonly chunk: ChunkId; readonly disk: DiskNumber; readonly generation: number }
   | { readonly kind: 'node'; readonly node: NodeId }
   | { readonly kind: 'disk'; readonly disk: DiskNumber }
+  | { readonly kind: 'kept' | 'restored'; readonly manifest: string; readonly bytes: number }
+  | { readonly kind: 'undoQueue'; readonly bucket: number; readonly changedBytes: number }
+  | { readonly kind: 'undoPeriod' }
   | { readonly kind: 'cluster' }
   | { readonly kind: 'defaults' }
   | { readonly kind: 'summaries' }

@@ -67,6 +67,7 @@
  * | `5` | see roles/schema.ts | roles, and the users that logins created |
  * | `1e` | see endpoint/schema.ts | the floating address and the public URLs |
  * | `1l`, `1s` | see alerts/schema.ts | alert targets and mutes |
+ * | `2u`, `~` | see undo/schema.ts | the periods of undo, and the versions that it keeps |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 

@@ -191,7 +191,7 @@ export type HistoryHead = TypeOf<typeof historyHead>
 /** Exists while the version with a foreign id is in its key's history. */
 export const foreignIdRecord = struct({ sequence: uint })
 
-const manifestStates = ['staging', 'committed', 'dropping'] as const
+const manifestStates = ['staging', 'committed', 'dropping', 'kept'] as const
 
 const firstManifest = struct({
   state: oneOf(manifestStates),
@@ -202,7 +202,7 @@ const firstManifest = struct({
   size: uint,
   /** Lease of the upload, while staging. */
   lease: uint,
-  /** When it went to the trash; 0 before. Part of its trash key. */
+  /** When it lost its last object; 0 before. Part of its trash key. */
   trashedMs: uint,
   /** Lowest number of valid replicas among its chunks, at commit. */
   durable: uint,
@@ -211,7 +211,19 @@ const firstManifest = struct({
 const laterManifest = struct({ chunkBytes: uint })
 /** While staging: the loss counter at which `durable` holds, and the recounts begun (../objects/losses.ts). */
 const countedManifest = extended(laterManifest, struct({ losses: uint, counts: uint }), { losses: 0, counts: 0 })
-export const manifestRecord = extended(firstManifest, countedManifest, { chunkBytes: 0, losses: 0, counts: 0 })
+const plainManifest = extended(firstManifest, countedManifest, { chunkBytes: 0, losses: 0, counts: 0 })
+/** Since cluster version 6: the references of the versions that undo keeps. */
+const keptField = { kept: uint }
+const keptManifest = trailing(plainManifest, keptField)
+const keptTail = trailing(struct({ chunkBytes: uint, losses: uint, counts: uint }), keptField)
+export const manifestRecord: typeof keptManifest = {
+  read: keptManifest.read,
+  write: (writer, value) => {
+    if (value.kept === undefined) return plainManifest.write(writer, value)
+    firstManifest.write(writer, value)
+    keptTail.write(writer, value)
+  },
+}
 export type ManifestRecord = TypeOf<typeof manifestRecord>
 
 const pageChunk = struct({ id: uint, length: uint, root })

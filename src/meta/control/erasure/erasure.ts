@@ -84,6 +84,13 @@ export class Erasure {
     return this.#isStarted && this.#conversion.hurry()
   }
 
+  get waitsForSpace(): boolean {
+    const conversion = this.#conversion
+    return [...conversion.buckets.values()].some(
+      (work) => work.behindSinceMs !== undefined && conversion.isPressed(work),
+    )
+  }
+
   findings(): { codes: HealthFinding[]; notices: HealthFinding[] } {
     return backlogFindings(this.#conversion, this.#context.nowMs())
   }

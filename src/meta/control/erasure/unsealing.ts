@@ -133,14 +133,21 @@ export class Unsealing {
     return isDone
   }
 
-  /** The stripes of a deleted object are left out: they go with it. */
+  /** The stripes of a deleted object are left out: they go with it. Those that undo keeps could block a drain for days. */
   #live(bucket: number, ids: readonly StripeId[]): Stripe[] {
     const { points } = this.#context
     const takesAll = this.#wanted(bucket) === 'all'
+    // The removal of a bucket ends its policy too, and must not make its data grow.
+    const name = points.records.get(erasureKeys.bucket(bucket), bucketErasureRecord)?.name ?? ''
+    const exists = points.bucket(name)?.number === bucket
+    const isUsed = (stripe: Stripe): boolean => {
+      const state = points.manifest(stripe.record.manifest)?.state
+      return state === 'committed' || (state === 'kept' && (exists || this.#cannotBeSafe(stripe)))
+    }
     return ids
       .flatMap((id) => readStripe(points.records, id) ?? [])
       .filter((stripe) => takesAll || stripe.record.isUnsealing || this.#cannotBeSafe(stripe))
-      .filter(({ record }) => points.manifest(record.manifest)?.state === 'committed')
+      .filter(isUsed)
   }
 
   async #returnBatch(bucket: number, ids: readonly StripeId[]): Promise<boolean> {

@@ -48,6 +48,10 @@ export interface DiskView {
   chunks: number
   /** The part of `usedBytes` that is chunk data. */
   liveBytes: number
+  /** An estimate of the part of `liveBytes` that only undo keeps. */
+  undoBytes: number
+  /** Replicas that were committed or copied here since the last heartbeat. */
+  writtenBytes: number
   /** Id of its filesystem; empty when it is not known. */
   filesystem: string
   /** Opaque id of its drives. Empty if it is not known. */
@@ -134,6 +138,8 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     refusedUntilMs: 0,
     chunks: 0,
     liveBytes: 0,
+    undoBytes: 0,
+    writtenBytes: 0,
     filesystem: '',
     driveId: '',
     heard: false,
@@ -210,6 +216,6 @@ export function isWritable(disk: DiskView, node: NodeView | undefined): boolean 
 }
 
 /** True while data takes less than 80 % of the space that the disk has for it. Optional copies of stripes stop there. */
-export function hasHeadroom({ freeForNewBytes, liveBytes }: DiskView): boolean {
-  return freeForNewBytes > liveBytes / 4
+export function hasHeadroom({ freeForNewBytes, liveBytes, undoBytes }: DiskView): boolean {
+  return freeForNewBytes + undoBytes > (liveBytes - undoBytes) / 4
 }

@@ -30,8 +30,8 @@ export class DrainCapacity {
       if (disk.weight === 0) continue
       const key = disk.filesystem || disk.number
       const pool = pools.get(key) ?? { freeBytes: topology.roomForMoves(disk) }
-      const { due = 0, grace = 0, backup = 0 } = deleted?.onDisk(disk.number) ?? {}
-      pool.freeBytes += due + grace + backup
+      const { due = 0, grace = 0, undo = 0, backup = 0 } = deleted?.onDisk(disk.number) ?? {}
+      pool.freeBytes += due + grace + undo + backup
       pools.set(key, pool)
       // Zones are left out, because a drain may give one up down to --min-zones.
       this.#pools.push({ disk: disk.number, node: disk.record.node, machine: disk.machine, zone: '', pool })

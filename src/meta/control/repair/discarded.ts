@@ -3,7 +3,7 @@
  * grace period, but losing them is not data loss.
  *
  * A chunk is discarded only if all its references are found in the trash, because objects can share chunks. A part
- * of a multipart upload counts as in the trash as soon as its part table is.
+ * of a multipart upload counts as in the trash as soon as its part table is. So does what only undo keeps.
  */
 
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
@@ -71,7 +71,7 @@ class Trash {
     let uploaded = 0
     const named = new Map<ChunkId, number>()
     for (const { id, record } of await manifests) {
-      if (record.state !== 'dropping' && !(await this.#isDiscardedPart(id))) continue
+      if (record.state !== 'dropping' && record.state !== 'kept' && !(await this.#isDiscardedPart(id))) continue
       // Pages are removed in order, so if the first exists, all do.
       const first = await this.#queries.page(id, 0)
       if (first === undefined) continue
@@ -118,9 +118,9 @@ export class Discards {
     this.#worker = new Worker(context, 'recheck the chunks of deleted objects', () => this.#look())
   }
 
-  /** The manifest went to the trash. */
-  add(manifest: string): void {
-    if (this.#repair.lost.size === 0 && this.#repair.isClear) return
+  /** The manifest lost its last object, or undo has restored one. */
+  add(manifest: string, isRestored = false): void {
+    if (!isRestored && this.#repair.lost.size === 0 && this.#repair.isClear) return
     this.#manifests.add(manifest)
     this.#worker.kick()
   }

@@ -24,12 +24,14 @@ import type { ClusterChanges } from './cluster-changes.ts'
 import type { LeaderContext } from './leader-context.ts'
 import type { Summaries } from '../summaries/summaries.ts'
 import type { Survey } from '../summaries/survey.ts'
+import type { Undo } from '../undo/undo.ts'
 
 interface Controllers {
   readonly context: LeaderContext
   readonly repair: Repair
   readonly summaries: Summaries
   readonly garbage: Garbage
+  readonly undo: Undo
   readonly leases: Leases
   readonly topology: Topology
   readonly incidents: Incidents
@@ -60,12 +62,21 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
     case 'chunk':
       term.summaries.chunkChanged()
       own.survey.chunkChanged()
+      if (effect.created !== undefined) term.undo.space.written(effect.created)
       return term.repair.changed(effect.chunk, effect.created)
     case 'garbage':
       return term.garbage.garbage(effect.sinceMs)
     case 'trash':
       term.garbage.trash(effect.sinceMs)
       return own.discards.add(effect.manifest)
+    case 'kept':
+    case 'restored':
+      term.undo.bytesChanged(effect.bytes)
+      return own.discards.add(effect.manifest, effect.kind === 'restored')
+    case 'undoQueue':
+      return term.undo.queueChanged(effect.bucket, effect.changedBytes)
+    case 'undoPeriod':
+      return term.undo.expiry.start()
     case 'orphanedUploads':
       return term.garbage.orphanedUploads.wake()
     case 'lease':
@@ -110,6 +121,9 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
       return term.erasure.policiesChanged()
     case 'lifecycle':
       return term.lifecycle.rulesSet(effect.bucket)
+    // The watch for mass deletes takes these together with their reply.
+    case 'displaced':
+      return
     case 'corrupt':
       return recordCorrupt(term, effect)
   }

@@ -32,6 +32,7 @@ import type { ClientTraffic } from '../incidents/client-traffic.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import type { SpaceReport } from '../status/space-report.ts'
 import type { Refills } from '../refill/refills.ts'
+import type { Undo } from '../undo/undo.ts'
 
 /** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
 const rescanFill = 0.5
@@ -54,6 +55,7 @@ interface Controllers extends Pick<ErasureParts, 'topology' | 'sessions' | 'veri
   readonly jobs: JobControl
   readonly health: HealthControl
   readonly space: SpaceReport
+  readonly undo: Undo
 }
 
 /** What repair needs of the term's private controllers. */
@@ -250,5 +252,7 @@ export function pressureOf(term: Controllers, garbage: Garbage, deletes: Deletes
     isDeleting: (disk) => deletes.isBusy(disk),
     repairLacksSpace: () => repair.queue.countParked((reason) => reason === 'no-space') > 0,
     hurryConversion: () => term.erasure.hurry(),
+    conversionWaits: () => term.erasure.waitsForSpace,
+    undo: term.undo,
   })
 }

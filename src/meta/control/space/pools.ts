@@ -26,8 +26,8 @@ function filesystemOf({ filesystem, number }: DiskView): string {
 }
 
 function yieldingBytes({ number }: DiskView, usage: GarbageUsage): number {
-  const { due, grace, backup, download } = usage.onDisk(number)
-  return due + grace + backup + download
+  const { due, grace, undo, backup, download } = usage.onDisk(number)
+  return due + grace + undo + backup + download
 }
 
 /** What these disks give back when their filesystem runs short. */

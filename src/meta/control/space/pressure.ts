@@ -4,6 +4,7 @@
  *
  * Each pass takes the oldest manifests that have replicas on a filesystem that lacks room. The grace period yields by
  * the heartbeats alone. Backups and downloads yield only to a writer or to repair, and only on full filesystems.
+ * Undo yields before them, but never by the heartbeats alone.
  */
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
@@ -19,15 +20,19 @@ import { keptForClients, type Topology } from '../nodes/topology.ts'
 import { type DiskView, isWritable } from '../nodes/views.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf, hasParts } from './footprint.ts'
+import type { Undo } from '../undo/undo.ts'
 
 export interface PressureParts {
   readonly topology: Topology
   readonly garbage: Garbage
+  readonly undo: Undo
   isDeleting(disk: DiskNumber): boolean
   /** True while repair or a drain finds no disk with room. */
   repairLacksSpace(): boolean
   /** Starts erasure coding early. True if that is about to free space. */
   hurryConversion(): boolean
+  /** True while objects wait for stripes on disks that are short of space. */
+  conversionWaits(): boolean
 }
 
 type Room = { -readonly [Field in keyof FilesystemRoom]: FilesystemRoom[Field] }
@@ -100,6 +105,7 @@ export class SpacePressure {
       if (release.bytes <= 0 || isDone) this.#released.delete(number)
     }
     disk.isShort = isUnderPressure(this.#roomOf(disk))
+    this.#parts.undo.space.heard(disk)
     if (disk.isShort) this.#alarm.setEarlier(nowMs + passMs)
     else Object.assign(disk, { expectsRoom: false, comingBytes: 0 })
   }
@@ -140,7 +146,7 @@ export class SpacePressure {
     await this.#context.marksPending
     const context = this.#context
     const { garbage, topology } = this.#parts
-    if (context.nowMs() < garbage.manifests.opensMs && (await this.#cursors.grace.next()) !== undefined) {
+    if (context.nowMs() < garbage.manifests.opensMs && (await this.#hasDeletedData())) {
       await context.sleep(Math.max(0, garbage.manifests.opensMs - context.nowMs()))
     }
     const repairLacksSpace = this.#parts.repairLacksSpace()
@@ -152,8 +158,14 @@ export class SpacePressure {
       const fromMs = this.#dueBeforeMs()
       await this.#release('grace', rooms)
       if (!context.deletesHeld) await this.#countExpiring('grace', rooms, fromMs)
+      const needsHeadroom = repairLacksSpace || context.replicator.refusesGrowth()
+      if (needsHeadroom || demanded.length > 0 || this.#parts.conversionWaits()) {
+        await this.#releaseKept('grace', rooms, fromMs, needsHeadroom ? 'grace' : 'backup')
+      }
       if (repairLacksSpace && [...topology.disks.keys()].some((disk) => topology.isDraining(disk))) {
-        await this.#release('backup', roomsForMoves(rooms))
+        const forMoves = roomsForMoves(rooms)
+        await this.#release('backup', forMoves)
+        await this.#releaseKept('backup', forMoves, fromMs)
       }
       for (const claim of demanded) {
         // Waiting for quiet disks at each step would stall writers for a backup that is incomplete anyway.
@@ -162,6 +174,7 @@ export class SpacePressure {
         await this.#release(claim, full)
         // Data under this claim may still be within the floor. Writers and stronger claims wait for it.
         if (full.size > 0 && !context.deletesHeld) await this.#countExpiring(claim, full, fromMs)
+        await this.#releaseKept(claim, full, fromMs)
       }
     }
     for (const disk of topology.disks.values()) {
@@ -172,6 +185,20 @@ export class SpacePressure {
       if (reported !== undefined && disk.comingBytes >= limits.chunkBytesDefault) reported.activeMs = context.nowMs()
       if (room !== undefined && room.expiringBytes > 0) this.#alarm.setEarlier(context.nowMs() + 2 * passMs)
     }
+  }
+
+  async #hasDeletedData(): Promise<boolean> {
+    return (await this.#cursors.grace.next()) !== undefined || (await this.#parts.undo.queues.oldest(1)).length > 0
+  }
+
+  /** Takes from undo what the trash could not give, up to the room that a claim of the kind `upTo` gives way to. */
+  async #releaseKept(last: YieldingClaim, rooms: Rooms, fromMs: number, upTo = last): Promise<void> {
+    const needOf = (room: Room): number => lackingBytes(upTo, room) - (upTo === 'grace' ? room.expiringBytes : 0)
+    const shared = new Map([...rooms.values()].map((room) => [room, { bytes: needOf(room) }]))
+    const needs = new Map([...rooms].map(([disk, room]) => [disk, shared.get(room) ?? { bytes: 0 }]))
+    if (!(await this.#parts.undo.space.release(needs, last, expiringMs))) return
+    await this.#release(last, rooms)
+    await this.#countExpiring(last, rooms, fromMs)
   }
 
   #expectsRoom(disk: DiskNumber, room: Room): boolean {

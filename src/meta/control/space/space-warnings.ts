@@ -84,6 +84,13 @@ export class SpaceWarnings {
     this.#meta.set(id, { freeBytes, capacityBytes, filesystem, atMs: this.#context.nowMs() })
   }
 
+  /** True if a meta node is near its reserve. Chunks may fill a shared filesystem that far, so there only the reserve counts. */
+  isMetaShort(): boolean {
+    const { replicator, config } = this.#context
+    if (replicator.status().peers.some(({ lowSpace }) => lowSpace)) return true
+    return this.#metaPools().some(({ disks, freeBytes }) => disks.length === 0 && freeBytes < config.reserveBytes)
+  }
+
   async #measure(): Promise<void> {
     const { topology, garbage, repair } = this.#parts
     await garbage.usage.read()

@@ -8,7 +8,7 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf, footprintOfChunks } from './footprint.ts'
 
 /** Bytes of replicas on live disks. */
-type ClaimedBytes = Record<Claim, number>
+type ClaimedBytes = Record<Claim | 'undo', number>
 
 const pageEntries = 512
 /** After each this many entries, the survey reads the chunks of half as many and extrapolates. */
@@ -22,11 +22,13 @@ const sliceMs = 5
 /** A longer survey ends in the background. */
 const readMs = 1000
 
-const nothing = (): ClaimedBytes => ({ due: 0, grace: 0, backup: 0, download: 0, fixed: 0 })
+const nothing = (): ClaimedBytes => ({ due: 0, grace: 0, undo: 0, backup: 0, download: 0, fixed: 0 })
 
 const taskName = 'sum the bytes of deleted data'
 
 export class GarbageUsage {
+  /** What undo keeps is not in the trash. */
+  surveyUndo: (() => Promise<Iterable<{ readonly number: DiskNumber; readonly undoBytes: number }>>) | undefined
   readonly #context: LeaderContext
   readonly #trash: Trash
   #byDisk = new Map<DiskNumber, ClaimedBytes>()
@@ -46,7 +48,7 @@ export class GarbageUsage {
     const total = nothing()
     for (const [disk, bytes] of this.#byDisk) {
       if (this.#context.points.disk(disk)?.live !== true) continue
-      for (const claim of Object.keys(bytes) as Claim[]) total[claim] += bytes[claim]
+      for (const claim of Object.keys(bytes) as (keyof ClaimedBytes)[]) total[claim] += bytes[claim]
     }
     return total
   }
@@ -80,6 +82,11 @@ export class GarbageUsage {
     // Chunks come first, so that a manifest that is dropped meanwhile does not count twice.
     await this.#sum(byDisk, queries.garbage.bind(queries), ({ chunk }) => footprintOfChunks(points, [chunk]))
     const read = await this.#sum(byDisk, queries.trash.bind(queries), (entry) => footprintOf(points, entry))
+    for (const { number, undoBytes } of (await this.surveyUndo?.()) ?? []) {
+      const sums = byDisk.get(number) ?? nothing()
+      sums[deletesHeld ? 'fixed' : 'undo'] += undoBytes
+      byDisk.set(number, sums)
+    }
     this.#byDisk = byDisk
     const restedMs = (factor: number): number =>
       context.nowMs() + Math.max(freshMs, factor * (context.nowMs() - startMs))

@@ -19,7 +19,7 @@ import { usableSpace } from '../space/usable-space.ts'
 import type { GarbageUsage } from '../space/usage.ts'
 
 type Placed = holdfast.v1.PlaceReply.$Properties
-type Figures = Record<'live' | 'pending' | 'grace' | 'backup' | 'download' | 'held', number>
+type Figures = Record<'live' | 'pending' | 'grace' | 'undo' | 'backup' | 'download' | 'held', number>
 
 /** A scrape cannot wait for a survey, so surveys repeat for a while after each scrape. */
 const surveyMs = 3000
@@ -70,8 +70,8 @@ export class SpaceReport {
     }
     const { filesystems, freeForNewBytes: freeBytes } = this.#topology.space()
     if (filesystems === 0) return { codes }
-    const { live, pending, grace, backup, download, held } = this.#figures()
-    const kept = { graceBytes: grace, backupBytes: backup, downloadBytes: download, heldBytes: held }
+    const { live, pending, grace, undo, backup, download, held } = this.#figures()
+    const kept = { graceBytes: grace, undoBytes: undo, backupBytes: backup, downloadBytes: download, heldBytes: held }
     const usable = await usableSpace(this.#context, this.#topology, this.#usage)
     return {
       codes,
@@ -94,8 +94,8 @@ export class SpaceReport {
   /** A full disk refuses no put if a claim would yield to that put. */
   putCodes(): HealthFinding[] {
     const yields = ({ number, freeForNewBytes }: DiskView): boolean => {
-      const { due, grace, backup, download } = this.#usage.onDisk(number)
-      const bytes = due + grace + backup + download
+      const { due, grace, undo, backup, download } = this.#usage.onDisk(number)
+      const bytes = due + grace + undo + backup + download
       return bytes > 0 && bytes + freeForNewBytes >= limits.chunkBytesMax
     }
     return putCodes(this.#topology, this.#context.config.placement, yields, this.#context.points.machines().length > 0)
@@ -136,13 +136,14 @@ export class SpaceReport {
   }
 
   #figures(): Figures {
-    const sums = { live: 0, pending: 0, grace: 0, backup: 0, download: 0, held: 0 }
+    const sums = { live: 0, pending: 0, grace: 0, undo: 0, backup: 0, download: 0, held: 0 }
     for (const disk of this.#topology.disks.values()) {
       if (!disk.heard || !disk.record.live) continue
-      const { due, grace, backup, download, fixed } = this.#usage.onDisk(disk.number)
-      sums.live += Math.max(0, disk.liveBytes - due - grace - backup - download - fixed)
+      const { due, grace, undo, backup, download, fixed } = this.#usage.onDisk(disk.number)
+      sums.live += Math.max(0, disk.liveBytes - due - grace - undo - backup - download - fixed)
       sums.pending += due + disk.compactableBytes
       sums.grace += grace
+      sums.undo += undo
       sums.backup += backup
       sums.download += download
       sums.held += fixed

@@ -26,8 +26,16 @@ export function createDefaultsCalls(
       encrypts = false,
       minioCompatible = false,
       virtualHost = false,
+      undo,
     } = deps.machine.points.defaults()
-    return { replicaLimit, objectOwnership, encryption: encrypts, minioCompatible, virtualHost }
+    return {
+      replicaLimit,
+      objectOwnership,
+      encryption: encrypts,
+      minioCompatible,
+      virtualHost,
+      undoMs: undo?.periodMs ?? 0,
+    }
   }
   return {
     getDefaults: async (_request, _ticket, caller) => {

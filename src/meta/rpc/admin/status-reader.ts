@@ -10,6 +10,7 @@ import type { Leadership } from '../../control/leadership.ts'
 import { erasureTotals } from '../../control/status/erasure-totals.ts'
 import type { MetaMachine } from '../../state/machine.ts'
 import { composeStatus, type StatusSources } from './status.ts'
+import type { Rights } from '../../access/rights.ts'
 
 const hungWaitMs = 500
 
@@ -28,7 +29,7 @@ export class StatusReader {
     this.#sources = sources
   }
 
-  async read(leader: Leadership): Promise<holdfast.v1.StatusReply.$Properties> {
+  async read(leader: Leadership, rights?: Rights): Promise<holdfast.v1.StatusReply.$Properties> {
     const { id, peers } = this.#sources.replicator.status()
     const fault = peers.find((peer) => peer.id === id)?.logFault
     const scan = this.#scan(leader)
@@ -36,7 +37,9 @@ export class StatusReader {
     if (this.#last === undefined) {
       throw new StoreError('IO', `meta ${id} cannot append to its log, because ${logFaults[fault ?? 'failing']}`)
     }
-    return { ...composeStatus(this.#sources, this.#last.control), ...this.#last.totals }
+    const status = composeStatus(this.#sources, this.#last.control)
+    const notices = [...leader.massDeletes.notices(rights), ...(status.notices ?? [])]
+    return { ...status, notices, ...this.#last.totals }
   }
 
   async #scan(leader: Leadership): Promise<void> {

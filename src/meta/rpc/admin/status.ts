@@ -42,6 +42,7 @@ export type ControlPart = Pick<
   | 'corruptions'
   | 'scrub'
   | 'space'
+  | 'undo'
   | 'incidents'
   | 'service'
 >

@@ -3,12 +3,12 @@
 import { checkVersionId, shownVersionId } from '../../../core/meta/objects/versions.ts'
 import { readOnlyMessage } from '../../../core/meta/replica/guards.ts'
 import type { Removal } from '../../../core/meta/schema/attributes.ts'
-import { errorTable, isErrorCode } from '../../../model/errors.ts'
+import { errorTable, isErrorCode, StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { ListImage } from '../../state/list-images.ts'
-import type { MetaQueries } from '../../state/queries.ts'
+import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
 import { listFoldedVersions } from '../../state/version-list.ts'
 import type { Caller } from '../callers.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
@@ -18,6 +18,11 @@ import { committedEntry, openedEntry, s3Entry, withoutKey } from './entries.ts'
 import { toRemoveObjects, toUpdateObject } from './object-requests.ts'
 import { checkListing } from './reads.ts'
 import { withSourceIps } from '../../feed/source-ips.ts'
+import { queueOf, undoOf } from '../../../core/meta/undo/read.ts'
+import { isKeptId, undoVersion } from '../../../model/objects/undo.ts'
+import { safeCounter } from '../../../wire/checks.ts'
+import { horizonsAt } from '../../control/undo/reach.ts'
+import { watchWrite } from '../../alerts/mass-delete/calls.ts'
 
 /** `newestImage` opens a snapshot that includes everything acknowledged before the call. */
 export function createObjectCalls(
@@ -30,10 +35,12 @@ export function createObjectCalls(
       requireLeader(deps)
       const image = await newestImage(caller)
       try {
-        requireVersion(s3Version, machine.cluster()?.version)
+        const withKept = safeCounter(request.withKeptOf, 'with_kept_of', 0xffff_ffff) > 0
+        requireVersion(withKept ? undoVersion : s3Version, machine.cluster()?.version)
         const page = await versionPage(image.queries, request, caller)
-        const { index, timeMs } = machine.applied()
-        return { ...page, index, timeMs: Math.max(timeMs, Math.floor(env.clock.wallMs())) }
+        const { index, timeMs: committedMs } = machine.applied()
+        const timeMs = Math.max(committedMs, Math.floor(env.clock.wallMs()))
+        return { ...page, index, timeMs, ...(withKept && { horizonMs: horizonOf(machine.points, request, timeMs) }) }
       } catch (error) {
         // This node may have stepped down and installed a snapshot, which closes this one.
         requireLeader(deps)
@@ -58,6 +65,7 @@ export function createObjectCalls(
       const command = toRemoveObjects(request, env.clock.wallMs(), caller)
       const reply = await proposeTo(deps, withSourceIps(deps, command, [request.sourceIp], caller), ticket, caller)
       if (reply.kind !== 'removed') throw unexpected(reply)
+      watchWrite(deps, reply, caller, request.signer)
       const bucket = machine.points.bucket(request.bucket)
       const pairing = bucket && machine.points.pairing(bucket.number)
       const readOnly = pairing
@@ -70,22 +78,35 @@ export function createObjectCalls(
   }
 }
 
+/** Throws NOT_FOUND unless the number is that of a bucket with the name, because rights are checked by the name. */
+function horizonOf(points: MetaPoints, { bucket, withKeptOf }: holdfast.v1.ListVersionsRequest, nowMs: number): number {
+  const queue = queueOf(points.records, withKeptOf)
+  if (queue?.name !== bucket && points.bucket(bucket)?.number !== withKeptOf) {
+    const message = `undo keeps nothing of this bucket ${quote(bucket)}: see "holdfast bucket undo"`
+    throw new StoreError('NOT_FOUND', message, { details: { reason: 'no-bucket' } })
+  }
+  return horizonsAt(points, nowMs)(undoOf(points.records, bucket, withKeptOf), queue).horizonMs
+}
+
 async function versionPage(
   queries: MetaQueries,
   request: holdfast.v1.ListVersionsRequest,
   caller: Caller,
 ): Promise<holdfast.v1.ListVersionsReply.$Properties> {
   const { prefix, after, afterVersionId, delimiter, skipsCurrent } = request
-  const { bucket, limit } = await checkListing(queries, request)
-  checkVersionId(afterVersionId, (await queries.cluster())?.version)
-  const range = { prefix, after, afterVersionId, skipsCurrent, limit: limit + 1 }
+  const withKept = request.withKeptOf > 0
+  const { bucket, limit } = await checkListing(queries, request, withKept ? { number: request.withKeptOf } : undefined)
+  if (!withKept || !isKeptId(afterVersionId)) checkVersionId(afterVersionId, (await queries.cluster())?.version)
+  const range = { prefix, after, afterVersionId, skipsCurrent, withKept, limit: limit + 1 }
   const listed = await listFoldedVersions(queries, bucket, range, delimiter, () => caller.check())
   const entries = listed.slice(0, limit).map((one): holdfast.v1.ObjectEntry.$Properties => {
     if ('isPrefix' in one) return one
     const { versionId, isMarker: isDeleteMarker, replacedMs } = one
     const entry = Object.assign(s3Entry(one.key, one.object), { versionId, isDeleteMarker, replacedMs })
     if (skipsCurrent) entry.overheadBytes = one.object.size - (entry.size ?? 0)
-    return entry
+    if (!withKept) return entry
+    const { removedMs = 0, removedIndex = 0 } = one.kept ?? {}
+    return Object.assign(entry, { removedMs, removedIndex, hasNoAcl: one.object.attributes?.acl === undefined })
   })
   const last = listed.length > limit ? entries.at(-1) : undefined
   return { entries, next: last?.key ?? '', nextVersionId: last?.versionId ?? '' }

@@ -24,6 +24,7 @@ import { boundedCount, hexId, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { allowsForeignEtag, toVersionImport } from '../../replica/requests.ts'
 import type { Caller } from '../callers.ts'
+import { isKeptId } from '../../../model/objects/undo.ts'
 
 type Calling = Pick<Caller, 'principal'>
 
@@ -112,7 +113,7 @@ export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Callin
   if (put?.imported) return { ifS3Match, attributes, imported: toVersionImport(put.imported) }
   if (!copy)
     return (ifS3Match ?? ifLatest ?? attributes) === undefined ? undefined : { ifS3Match, ifLatest, attributes }
-  checkVersionId(copy.fromVersionId)
+  if (!isKeptId(copy.fromVersionId)) checkVersionId(copy.fromVersionId)
   const options: OperationOptions = {
     ifS3Match,
     ifLatest,

@@ -43,6 +43,8 @@ import { bucketNotFound, userBuckets } from './suggest.ts'
 import { chunksAt } from '../../uploads/chunks-at.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
 import { boundedCount, chunkId } from '../requests.ts'
+import { mustKept } from '../../../core/meta/undo/read.ts'
+import { isKeptId } from '../../../model/objects/undo.ts'
 
 /** The current state of disks, as reads need it. */
 export interface DiskLookup extends IndexLookup {
@@ -73,6 +75,19 @@ export async function listBuckets(view: MetaQueries): Promise<holdfast.v1.ListBu
   }
 }
 
+/** Undefined if the bucket does not exist. That of a kept version need not. */
+function recordToOpen(points: MetaPoints, request: holdfast.v1.OpenObjectRequest): ObjectRecord | undefined {
+  const { bucket: name, key, versionId, part } = request
+  const isKept = !part && isKeptId(versionId)
+  const bucket = points.bucket(name)
+  if (bucket === undefined && !isKept) return undefined
+  checkKey(key)
+  if (bucket === undefined || isKept) return mustKept(points.records, name, key, versionId).object
+  checkVersionId(versionId, points.cluster()?.version)
+  if (part) return partAsObject(points, bucket.number, request, part)
+  return mustHaveContent(points.version(bucket.number, key, versionId), name, key, versionId).object
+}
+
 /** Returns an object's record and optionally its first page, or `unchanged` if the client has this version. */
 export async function openObject(
   view: ReadView,
@@ -83,15 +98,10 @@ export async function openObject(
   const { bucket: name, key, versionId, head, part } = request
   const { points } = view
   checkBucketOrVolumes(name)
-  const bucket = points.bucket(name)
-  if (bucket === undefined) throw await bucketNotFound(view.queries, name)
-  checkKey(key)
-  checkVersionId(versionId, points.cluster()?.version)
-  const record = part
-    ? partAsObject(points, bucket.number, request, part)
-    : mustHaveContent(points.version(bucket.number, key, versionId), name, key, versionId).object
+  const record = recordToOpen(points, request)
+  if (record === undefined) throw await bucketNotFound(view.queries, name)
   const attributes = request.forCopy ? record.attributes : shownAttributes(points, record)
-  const shownId = shownVersionId(points.bucketSettings(name), record)
+  const shownId = isKeptId(versionId) ? versionId : shownVersionId(points.bucketSettings(name), record)
   if (head) return { object: openedEntry(request, record, shownId, withoutKey(attributes)) }
   if (attributes?.encryption !== undefined && !request.canDecrypt) {
     const advice = 'read it with a client of version 0.3 or later, or through S3'
@@ -394,9 +404,10 @@ export async function listObjects(
 export async function checkListing(
   view: MetaQueries,
   request: Pick<holdfast.v1.ListObjectsRequest, 'bucket' | 'prefix' | 'after' | 'delimiter' | 'limit'>,
+  removed?: { readonly number: number },
 ): Promise<{ readonly bucket: number; readonly limit: number }> {
   checkBucketOrVolumes(request.bucket)
-  const bucket = await view.bucket(request.bucket)
+  const bucket = removed ?? (await view.bucket(request.bucket))
   if (bucket === undefined) throw await bucketNotFound(view, request.bucket)
   for (const field of ['prefix', 'after', 'delimiter'] as const) {
     if (utf8(request[field]).length > keyBytesMax) {

@@ -35,6 +35,9 @@ import { toCommit, toCommitChunks, toStagePage } from '../requests.ts'
 import { StagedUploads } from './staged-uploads.ts'
 import { withSourceIps } from '../../feed/source-ips.ts'
 import { limitedCopies } from '../../../model/disks/replica-limit.ts'
+import { isKeptId } from '../../../model/objects/undo.ts'
+import { requireReadable } from '../../undo/readable.ts'
+import { watchCommit } from '../../alerts/mass-delete/calls.ts'
 
 type Write = Extract<Command, { kind: 'stagePage' | 'commitChunks' }> | Commit
 type Put = Extract<Operation, { kind: 'put' }>
@@ -55,17 +58,19 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
     },
     commit: async (request, ticket, caller) => {
       // A longer list is refused below.
-      for (const { put } of request.operations.length > limits.commitObjectsMax ? [] : request.operations) {
+      for (const { put, copy } of request.operations.length > limits.commitObjectsMax ? [] : request.operations) {
         if (put?.imported && !put.part) await withNearVersion(deps.machine.queries, put, put.imported)
+        if (copy && isKeptId(copy.fromVersionId)) await requireReadable(deps, copy, caller)
       }
       const requested = withOptions(deps, toCommit(request, env.clock.wallMs(), sumInto), request, caller)
       const named = request.operations.map(({ put, copy }) => (put ?? copy)?.sourceIp ?? '')
       const command = withSourceIps(deps, requested, named, caller)
       const staged = stagedPut(command)
-      if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged }, ticket, caller)
+      if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged, request }, ticket, caller)
       const puts = command.operations.filter((operation) => operation.kind === 'put')
       const refusal = await checkDomains(deps, puts, caller)
       const reply = await proposeUnless(deps, refusal, command, ticket, caller, request.freesSpace)
+      watchCommit(deps, reply, caller, request)
       const { points } = deps.machine
       const cached = cachedPoints(points)
       const zones = command.operations.map((operation) =>
@@ -109,7 +114,7 @@ function withOptions(
 async function commitStaged(
   deps: HandlerDeps,
   uploads: StagedUploads,
-  { command, put }: { readonly command: Commit; readonly put: Put },
+  { command, put, request }: { command: Commit; put: Put; request: holdfast.v1.CommitRequest },
   ticket: Ticket | undefined,
   caller: Caller,
 ): Promise<CommitReply> {
@@ -125,7 +130,9 @@ async function commitStaged(
         ? new StoreError('INVALID_ARGUMENT', `upload ${commitId} has ${upload.pages} pages, not ${put.stagedPages}`)
         : (zoneRefusal(upload.zones, policy, deps.minZones) ?? upload.refusal)
   const checked = { ...command, nowMs: deps.env.clock.wallMs(), operations: [{ ...put, etag }] }
-  return toCommitReply(await proposeUnless(deps, refusal, checked, ticket, caller), [upload?.zones ?? 0])
+  const reply = await proposeUnless(deps, refusal, checked, ticket, caller)
+  watchCommit(deps, reply, caller, request)
+  return toCommitReply(reply, [upload?.zones ?? 0])
 }
 
 /** The command keeps what was requested, so that its chunks can grow to that. */

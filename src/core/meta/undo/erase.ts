@@ -1,0 +1,52 @@
+/** Erases live and kept versions. Each target has its own outcome, and is refused before it writes anything. */
+
+import { isStoreError } from '../../../model/errors.ts'
+import { isKeptId } from '../../../model/objects/undo.ts'
+import { Totals } from '../objects/buckets.ts'
+import { openSlot } from '../objects/current.ts'
+import { hasManifest, releaseManifest } from '../objects/manifests.ts'
+import { destroyVersion, findVersion, History, sequenceOf } from '../objects/versions.ts'
+import { demand, refuse } from '../refuse.ts'
+import { adoptKept } from '../replica/own-settings.ts'
+import type { Removal } from '../schema/attributes.ts'
+import type { Command, Reply } from '../schema/commands.ts'
+import type { Transaction } from '../view.ts'
+import { dropKept } from './queue.ts'
+import { undoBatchMax } from './schema.ts'
+
+type Body = Extract<Command, { kind: 'erase' }>
+
+/** Data that went to the trash at this time is past every grace period, and older than every backup. */
+const erasedMs = 1
+
+export function erase(tx: Transaction, body: Body): Extract<Reply, { kind: 'removed' }> {
+  demand(body.targets.length <= undoBatchMax, `too many targets at once: name at most ${undoBatchMax}`)
+  const totals = new Totals(tx)
+  const removals = body.targets.map((target): Removal => {
+    try {
+      const isMarker = !isKeptId(target.versionId) && eraseLive(tx, totals, body, target)
+      // A live version may also have been deleted since it was listed.
+      dropKept(tx, body.number, target, erasedMs)
+      return { isMarker }
+    } catch (error) {
+      if (!isStoreError(error)) throw error
+      return { code: error.code, reason: error.details.reason ?? '' }
+    }
+  })
+  totals.write(tx)
+  return { ok: true, kind: 'removed', removals }
+}
+
+/** True for a delete marker that stays, because its removal would uncover an older version. */
+function eraseLive(tx: Transaction, totals: Totals, body: Body, target: Body['targets'][number]): boolean {
+  const { key, versionId, sequence } = target
+  const slot = openSlot(tx, totals, { bucket: body.bucket, key })
+  if (slot.bucket.before.number !== body.number) refuse('CHANGED', 'the bucket was replaced')
+  const found = findVersion(tx, body.number, key, versionId)
+  if (found === undefined || sequenceOf(found.object) !== sequence) return false
+  if (found.isMarker && found.replacedMs === 0 && new History(tx, slot).get(sequence)?.older !== 0) return true
+  destroyVersion(tx, slot, found.object, false)
+  if (hasManifest(found.object)) releaseManifest(tx, found.object.manifest, erasedMs)
+  adoptKept(tx, slot)
+  return false
+}

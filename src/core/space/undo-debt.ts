@@ -1,0 +1,41 @@
+/**
+ * Decides how many kept bytes undo must give up for the bytes that are written to a filesystem (docs/RULES.md, undo
+ * rule 3). Only writes count, so a wrong delete on a full cluster loses nothing by itself.
+ */
+
+export interface FilesystemUse {
+  readonly capacityBytes: number
+  /** With other programs' files. */
+  readonly usedBytes: number
+  /** Replicas, including those of deleted data. */
+  readonly storedBytes: number
+  /** Replicas that only undo keeps. */
+  readonly undoBytes: number
+  /** Available for new chunks. */
+  readonly freeBytes: number
+  /** It lacks the room that the grace period gives way to. */
+  readonly isShort: boolean
+}
+
+export interface UndoDebt {
+  /** Negative after a large object has paid for more than was written. */
+  readonly bytes: number
+  /** Up to this many stored bytes, a write only takes the place of freed data, as after a merge of a volume. */
+  readonly storedBytesMax: number
+}
+
+const filledShare = 0.7
+/** Undo may always take this share of the free space. Otherwise a host that other programs have filled would have none. */
+const allowedShare = 0.1
+
+export function isFilled({ isShort, usedBytes, capacityBytes }: FilesystemUse): boolean {
+  return isShort || usedBytes > filledShare * capacityBytes
+}
+
+export function debtAfter(before: UndoDebt | undefined, use: FilesystemUse, writtenBytes: number): UndoDebt {
+  const excessBytes = use.undoBytes - allowedShare * use.freeBytes
+  if (before === undefined || !isFilled(use) || excessBytes <= 0) return { bytes: 0, storedBytesMax: use.storedBytes }
+  if (!use.isShort && use.storedBytes <= before.storedBytesMax) return { ...before, bytes: 0 }
+  // Twice as much brings the room back, so that writers need not wait for each chunk.
+  return { ...before, bytes: Math.min(excessBytes, before.bytes + (use.isShort ? 2 : 1) * writtenBytes) }
+}

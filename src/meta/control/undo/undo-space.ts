@@ -1,0 +1,173 @@
+/**
+ * Forgets the oldest kept versions where their space is needed (docs/RULES.md, undo rule 3). Their manifests then enter
+ * the trash, and ../space/pressure.ts treats them like any other.
+ */
+
+import { Semaphore } from '../../../base/async/semaphore.ts'
+import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import { keptOf } from '../../../core/meta/undo/read.ts'
+import { undoBatchMax } from '../../../core/meta/undo/schema.ts'
+import { type YieldingClaim, yieldsWith } from '../../../core/space/claims.ts'
+import { debtAfter, isFilled, type UndoDebt } from '../../../core/space/undo-debt.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
+import type { Trash } from '../gc/trash.ts'
+import type { Topology } from '../nodes/topology.ts'
+import type { DiskView } from '../nodes/views.ts'
+import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
+import { type Footprint, footprintOf } from '../space/footprint.ts'
+import type { KeptBytes } from './kept-bytes.ts'
+import type { Queued, UndoQueues } from './queues.ts'
+
+/** The bytes to free. The disks of one filesystem share an object. */
+export type Needs = ReadonlyMap<DiskNumber, { bytes: number }>
+
+interface Parts {
+  readonly topology: Topology
+  readonly trash: Trash
+  readonly queues: UndoQueues
+  readonly bytes: KeptBytes
+}
+
+/** The chunk records that one batch reads. */
+const chunksMax = 2048
+/** Passes take at most one part in this many of the leader's time to estimate. */
+const restFactor = 20
+const restMs = 250
+
+export class UndoSpace {
+  readonly #context: LeaderContext
+  readonly #parts: Parts
+  /** By the first disk of each filesystem. */
+  readonly #debts = new Map<DiskNumber, UndoDebt>()
+  readonly #turn = new Semaphore(1)
+  readonly #worker: Worker
+  readonly #alarm: Alarm
+  #estimateMs = 0
+
+  constructor(context: LeaderContext, parts: Parts) {
+    this.#context = context
+    this.#parts = parts
+    this.#worker = new Worker(context, 'limit the space of undo', () => this.#pay())
+    this.#alarm = new Alarm(context, () => this.#worker.kick())
+  }
+
+  /** A chunk was committed. Parity counts with the copies of its stripe. */
+  written({ replicas, length, stripe }: ChunkRecord): void {
+    if (stripe !== undefined) return
+    for (const { disk } of replicas) {
+      const view = this.#parts.topology.disks.get(disk)
+      if (view !== undefined) view.writtenBytes += length
+    }
+  }
+
+  /** Call it after a heartbeat has updated the disk. */
+  heard(disk: DiskView): void {
+    const group = this.#parts.topology.filesystems.groupOf(disk)
+    const { capacityBytes, usedBytes, freeForNewBytes: freeBytes, isShort, writtenBytes } = disk
+    const use = { capacityBytes, usedBytes, freeBytes, isShort, storedBytes: 0, undoBytes: 0 }
+    for (const { liveBytes, undoBytes } of group) {
+      use.storedBytes += liveBytes
+      use.undoBytes += undoBytes
+    }
+    const first = this.#firstOf(disk)
+    this.#debts.set(first, debtAfter(this.#debts.get(first), use, writtenBytes))
+    disk.writtenBytes = 0
+    if (writtenBytes > 0 && isFilled(use)) this.#alarm.setEarlier(this.#context.nowMs() + restMs)
+  }
+
+  /**
+   * Forgets versions until `needs` are met by data whose claims yield with `last`, at most `aheadMs` from now. True if it
+   * forgot any.
+   */
+  async release(needs: Needs, last: YieldingClaim, aheadMs: number): Promise<boolean> {
+    const release = await this.#turn.acquire()
+    try {
+      let count = 0
+      while ([...needs.values()].some(({ bytes }) => bytes > 0) && !this.#context.deletesHeld) {
+        this.#worker.progressed()
+        // That task also runs this loop, or waits for it.
+        this.#context.task('reclaim space').progressed()
+        const chosen = await this.#choose(needs, last, aheadMs)
+        if (chosen.length === 0 || !(await this.#parts.queues.forget(chosen, 'space'))) break
+        count += chosen.length
+      }
+      return count > 0
+    } finally {
+      release()
+    }
+  }
+
+  #firstOf(disk: DiskView): DiskNumber {
+    return this.#parts.topology.filesystems.groupOf(disk)[0]?.number ?? disk.number
+  }
+
+  async #pay(): Promise<void> {
+    const context = this.#context
+    const { topology, bytes } = this.#parts
+    const startMs = context.nowMs()
+    if (startMs >= this.#estimateMs) {
+      await bytes.refresh()
+      this.#estimateMs = startMs + restFactor * (context.nowMs() - startMs)
+    }
+    const debts = new Map([...this.#debts].map(([disk, debt]) => [disk, { bytes: debt.bytes, owed: debt.bytes }]))
+    const needs = [...topology.disks.values()].flatMap((disk) => {
+      const debt = debts.get(this.#firstOf(disk))
+      return debt === undefined ? [] : [[disk.number, debt] as const]
+    })
+    await this.release(new Map(needs), 'download', 0)
+    for (const [disk, { bytes: left, owed }] of debts) {
+      const debt = this.#debts.get(disk)
+      // What could not be paid lapses, because it must not be taken from a later delete.
+      if (debt !== undefined) this.#debts.set(disk, { ...debt, bytes: debt.bytes - owed + Math.min(0, left) })
+    }
+  }
+
+  /** The oldest entries, up to the last one that helps. Subtracts their bytes from `needs`. */
+  async #choose(needs: Needs, last: YieldingClaim, aheadMs: number): Promise<Queued[]> {
+    const { queues, bytes: estimate, topology } = this.#parts
+    const lacks = (disk: DiskNumber): boolean => (needs.get(disk)?.bytes ?? 0) > 0
+    const oldest = await queues.oldest(undoBatchMax)
+    const batch = { references: new Map<string, number>(), chunks: 0 }
+    let [read, helping] = [0, 0]
+    for (const queued of oldest) {
+      const freed = this.#freedBy(queued, batch, last, aheadMs)
+      if (freed === undefined) return oldest.slice(0, helping)
+      read++
+      if ([...freed.keys()].some(lacks)) helping = read
+      for (const [disk, bytes] of freed) {
+        const need = needs.get(disk)
+        if (need !== undefined && helping === read) need.bytes -= bytes
+      }
+      if (batch.chunks >= chunksMax || (helping === read && ![...needs.keys()].some(lacks))) break
+    }
+    if (helping > 0 || (read === oldest.length && read < undoBatchMax)) return oldest.slice(0, helping)
+    // A full disk without kept data must not cost the others theirs.
+    await estimate.refresh()
+    const mayHelp = [...topology.disks.values()].some(({ number, undoBytes }) => lacks(number) && undoBytes > 0)
+    return oldest.slice(0, mayHelp ? read : 0)
+  }
+
+  /** Undefined at a claim that also covers later removals. To go on would give up all of them for nothing. */
+  #freedBy(
+    { bucket, entry }: Queued,
+    batch: { readonly references: Map<string, number>; chunks: number },
+    last: YieldingClaim,
+    aheadMs: number,
+  ): Footprint | undefined {
+    const { points } = this.#context
+    const kept = keptOf(points.records, bucket, entry)
+    const record = kept && points.manifest(kept.object.manifest)
+    if (kept === undefined || record?.state !== 'kept') return new Map()
+    const { manifest, chunks } = kept.object
+    const references = (batch.references.get(manifest) ?? record.kept ?? 1) - 1
+    batch.references.set(manifest, references)
+    if (references > 0) return new Map()
+    const trashed = { manifest, sinceMs: record.trashedMs, nextPage: 0 }
+    const claim = this.#parts.trash.claimOn(trashed, aheadMs)
+    if (!yieldsWith(claim, last))
+      return claim === 'download' || record.trashedMs > kept.removedMs ? new Map() : undefined
+    batch.chunks += Math.min(chunks, limits.pageChunksMax)
+    return footprintOf(points, trashed)
+  }
+}

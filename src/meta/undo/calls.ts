@@ -1,0 +1,82 @@
+/** The admin calls of undo. */
+
+import { entryAt, expiryMs, queueOf, settingOf } from '../../core/meta/undo/read.ts'
+import { checkBucketName } from '../../model/names.ts'
+import { checkUndoPeriod, undoVersion } from '../../model/objects/undo.ts'
+import { safeCounter } from '../../wire/checks.ts'
+import type { Leadership } from '../control/leadership.ts'
+import type { LeaderContext } from '../control/runtime/leader-context.ts'
+import { bytesFrom } from '../control/undo/kept-bytes.ts'
+import { bucketReaches, reportTimeMs } from '../control/undo/reach.ts'
+import type { Caller } from '../rpc/callers.ts'
+import type { HandlerDeps, MetaCalls } from '../rpc/deps.ts'
+import { requireVersion } from '../rpc/proposals.ts'
+import { proposeTo, requireLeader, suggestBucket } from '../rpc/propose.ts'
+import type { ListImage } from '../state/list-images.ts'
+import { erasePage } from './erase.ts'
+
+interface Reads {
+  /** Resolves when everything acknowledged before the call is applied locally. */
+  readonly barrier: (caller: Caller) => Promise<void>
+  readonly newestImage: (caller: Caller) => Promise<ListImage>
+}
+
+/** What a bucket keeps beyond the period. */
+function beyond(context: LeaderContext, bucket: number, periodMs: number): { objects: number; bytes: number } {
+  const { records } = context.points
+  const queue = queueOf(records, bucket)
+  if (queue === undefined) return { objects: 0, bytes: 0 }
+  const nowMs = reportTimeMs(context)
+  let [low, high] = [queue.first, queue.end]
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    const removedMs = entryAt(records, bucket, middle)?.removedMs ?? 0
+    if (expiryMs(context.time, removedMs, periodMs, nowMs) <= nowMs) low = middle + 1
+    else high = middle
+  }
+  const from = (position: number): number => bytesFrom(queue, entryAt(records, bucket, position)?.offset)
+  const bytes = Math.max(0, from(queue.first) - from(low))
+  return { objects: Math.min(queue.objects, low - queue.first), bytes: Math.min(queue.bytes, bytes) }
+}
+
+export function createUndoCalls(deps: HandlerDeps, reads: Reads): Pick<MetaCalls, 'getUndo' | 'setUndo' | 'erase'> {
+  const leader = async (bucket: string, caller: Caller): Promise<Leadership> => {
+    if (bucket !== '') checkBucketName(bucket)
+    requireLeader(deps)
+    await reads.barrier(caller)
+    requireVersion(undoVersion, deps.machine.cluster()?.version)
+    return caller.wait(deps.control.loadedLeader())
+  }
+  return {
+    getUndo: async ({ bucket }, _ticket, caller) => {
+      const { context, undo } = await leader(bucket, caller)
+      const buckets = await bucketReaches(context, undo.queues, bucket)
+      return { buckets, defaultPeriodMs: context.points.defaults().undo?.periodMs ?? 0, timeMs: reportTimeMs(context) }
+    },
+    setUndo: async (request, _ticket, caller) => {
+      const { bucket, useDefault, confirm } = request
+      const periodMs = useDefault ? undefined : safeCounter(request.periodMs, 'period_ms')
+      checkUndoPeriod(periodMs ?? 0)
+      if (useDefault) checkBucketName(bucket)
+      const { context, undo } = await leader(bucket, caller)
+      if (bucket !== '') await suggestBucket(context.queries, [request])
+      const next = settingOf(context.points.defaults(), bucket, { periodMs, sinceMs: 0 }).periodMs
+      const givenUp = { objects: 0, bytes: 0 }
+      for (const one of await bucketReaches(context, undo.queues, bucket)) {
+        if (next >= one.periodMs || (bucket === '' ? !one.isDefault : one.removedMs !== 0)) continue
+        const { objects, bytes } = beyond(context, one.number, next)
+        givenUp.objects += objects
+        givenUp.bytes += bytes
+      }
+      if (givenUp.objects > 0 && !confirm) return { ...givenUp, applied: false }
+      await proposeTo(deps, { kind: 'setUndo', nowMs: deps.env.clock.wallMs(), bucket, periodMs }, undefined, caller)
+      return { ...givenUp, applied: true }
+    },
+    erase: async (request, _ticket, caller) => {
+      checkBucketName(request.bucket)
+      const { context, undo } = await leader(request.bucket, caller)
+      const numbers = (await bucketReaches(context, undo.queues, request.bucket)).map(({ number }) => number)
+      return erasePage(deps, request, { numbers, open: () => reads.newestImage(caller) }, caller)
+    },
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * Refuses to restore a kept version that cannot be read (docs/RULES.md, undo rule 6). The loss of its chunks raises no
+ * finding, and a restored backup may list versions whose chunks were deleted since.
+ */
+
+import type { ChunkRecord } from '../../core/meta/schema/records.ts'
+import { readStripe } from '../../core/meta/stripes/read.ts'
+import { findKept } from '../../core/meta/undo/read.ts'
+import { StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
+import { quote } from '../../model/names.ts'
+import { undoVersion } from '../../model/objects/undo.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { Caller } from '../rpc/callers.ts'
+import type { HandlerDeps } from '../rpc/deps.ts'
+import { requireVersion } from '../rpc/proposals.ts'
+import { requireLeader } from '../rpc/propose.ts'
+
+/** Up to this many chunk records are read synchronously. */
+const chunksAtOnce = 4
+
+function isReadable({ control, machine }: HandlerDeps, chunk: ChunkRecord | undefined): boolean {
+  const hasReplica = (one: ChunkRecord | undefined): boolean =>
+    one?.replicas.some(({ disk, state }) => control.replicaState(disk, state) === 'current') === true
+  if (hasReplica(chunk) || chunk?.awaitsRefill === true) return true
+  const stripe = readStripe(machine.points.records, chunk?.stripe)
+  return stripe !== undefined && stripe.members.filter((member) => hasReplica(member.chunk)).length >= stripe.k
+}
+
+export async function requireReadable(deps: HandlerDeps, copy: holdfast.v1.CopyObject, caller: Caller): Promise<void> {
+  const { points, queries } = deps.machine
+  requireVersion(undoVersion, deps.machine.cluster()?.version)
+  requireLeader(deps)
+  await caller.wait(deps.control.loadedLeader())
+  const object = findKept(points.records, copy.fromBucket, copy.fromKey, copy.fromVersionId)?.object
+  // `apply` refuses a version that is gone.
+  if (object === undefined) return
+  for (let page = 0; page * limits.pageChunksMax < object.chunks; page++) {
+    caller.check()
+    const ids = (points.page(object.manifest, page) ?? (await queries.page(object.manifest, page)))?.map(({ id }) => id)
+    const chunks = ids && (ids.length <= chunksAtOnce ? ids.map((id) => points.chunk(id)) : await queries.chunks(ids))
+    if (chunks?.every((chunk) => isReadable(deps, chunk)) === true) continue
+    const advice = 'repeat this when all disks are up and checked, or get it from an archive'
+    const problem = `the kept version of ${quote(`${copy.fromBucket}/${copy.fromKey}`)} has a chunk without a replica`
+    throw new StoreError('DATA_LOST', `${problem}: ${advice}`, { outcome: 'definite' })
+  }
+}

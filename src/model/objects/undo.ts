@@ -1,0 +1,43 @@
+/** The limits and ids of undo (docs/operating/undo.md). */
+
+import { StoreError } from '../errors.ts'
+
+export const undoVersion = 6
+
+const hourMs = 3_600_000
+export const undoPeriods = { minMs: hourMs, defaultMs: 7 * 24 * hourMs, maxMs: 90 * 24 * hourMs } as const
+
+/** Why undo reaches no further back. `start`: it was turned on then, or the cluster was restored to that time. */
+export const undoLimits = ['start', 'period', 'space', 'metadata'] as const
+export type UndoLimit = (typeof undoLimits)[number]
+
+/** 0 turns undo off. */
+export function checkUndoPeriod(periodMs: number): void {
+  if (periodMs === 0) return
+  if (Number.isInteger(periodMs) && periodMs >= undoPeriods.minMs && periodMs <= undoPeriods.maxMs) return
+  throw new StoreError('INVALID_ARGUMENT', 'the period of undo is out of range: use 1h to 90d, or turn it off')
+}
+
+/** A removed version, within its key. */
+export interface KeptId {
+  /** The bucket's number, because the bucket may be removed too. */
+  readonly bucket: number
+  readonly sequence: number
+}
+
+/** No version id has an exclamation mark, so every call that does not know undo refuses this one. */
+export function formatKeptId({ bucket, sequence }: KeptId): string {
+  return `kept!${bucket}-${sequence}`
+}
+
+/** Undefined for any other text. */
+export function parseKeptId(versionId: string): KeptId | undefined {
+  const match = /^kept!(\d{1,10})-(\d{1,16})$/.exec(versionId)
+  if (match === null) return undefined
+  const id = { bucket: Number(match[1]), sequence: Number(match[2]) }
+  return id.bucket < 2 ** 32 && Number.isSafeInteger(id.sequence) ? id : undefined
+}
+
+export function isKeptId(versionId: string): boolean {
+  return parseKeptId(versionId) !== undefined
+}

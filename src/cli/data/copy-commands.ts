@@ -124,7 +124,8 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
   const only = sources.length === 1 ? sources[0] : undefined
   const remote = sources.filter((source) => source.kind === 'remote')
   const onePerBucket = new Map(remote.map((source) => [source.bucket, source]))
-  for (const source of onePerBucket.values()) await checkBucket(run, stores.from, source)
+  // The bucket of a past time may be removed.
+  if (flags.at === undefined) for (const source of onePerBucket.values()) await checkBucket(run, stores.from, source)
   if (stores.isWithin && target.kind === 'remote') {
     // The copy of one source must not overwrite another source either.
     for (const named of remote) {
@@ -160,7 +161,7 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
     throw point
       ? new StoreError(
           'NOT_FOUND',
-          `nothing to read below ${quotePath(only.text)} at that time: check with "holdfast ls --versions"`,
+          `nothing to read below ${quotePath(only.text)} at that time: check with "holdfast ls --at"`,
         )
       : nothingBelow(only.bucket, only.prefix, flags.rules !== undefined)
   if (deleted > 0 && !dryRun) {

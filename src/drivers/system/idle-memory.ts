@@ -50,12 +50,13 @@ export function releaseWhenIdle(
 ): (sample: Pick<ActivitySample, 'idleMs'>) => void {
   let lowestBytes = 0
   let releaseMs = Number.NEGATIVE_INFINITY
+  let trimMs = Number.NEGATIVE_INFINITY
   let checkAtIdleMs = afterIdleMs
   let isFragmented = false
   let isTrimDue = false
   return ({ idleMs }) => {
     // Load may return before the next check, which would then miss how small the process had become.
-    if (nowMs() - releaseMs < recheckMs) lowestBytes = Math.min(lowestBytes, heap.residentBytes())
+    if (nowMs() - Math.max(releaseMs, trimMs) < recheckMs) lowestBytes = Math.min(lowestBytes, heap.residentBytes())
     if (idleMs === 0) checkAtIdleMs = afterIdleMs
     if (idleMs < checkAtIdleMs) return
     checkAtIdleMs = idleMs + recheckMs
@@ -65,7 +66,7 @@ export function releaseWhenIdle(
     if (!hasGrown && !isFragmented) {
       if (!isTrimDue || idleMs < recheckMs || nowMs() - releaseMs < trimAfterMs) return
       isTrimDue = false
-      releaseMs = nowMs()
+      trimMs = nowMs()
       return heap.trim?.()
     }
     isTrimDue = true

@@ -64,7 +64,9 @@ describe('undo on the leader', () => {
     const keys = await site.fill()
     await site.remove(keys.slice(0, -18))
     cluster.storages[3]?.crash()
-    await cluster.pass(420_000)
+    await cluster.pass(20_000)
+    expect((await status()).chunks.degraded).to.be.above(0)
+    await cluster.pass(330_000)
     expect((await status()).chunks.degraded).to.equal(0)
   })
 

@@ -200,8 +200,8 @@ describe('puts over a full link', () => {
     it(`take less time than without a relay if a machine fails in the middle of one, with seed ${seed}`, async () => {
       const [direct, relayed] = [await loadWithFault(seed, () => false), await loadWithFault(seed)]
       expect(relayed.meanMs).to.be.below(direct.meanMs)
-      // A commit may wait for a pull from the failed machine.
-      expect(relayed.worstMs).to.be.below(direct.worstMs + 1000)
+      // After a crash, a commit may wait for the replica that was to be pulled from that machine.
+      expect(relayed.worstMs).to.be.below(direct.worstMs + (seed <= 3 ? 0 : 1000))
     })
   }
 })

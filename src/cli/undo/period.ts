@@ -44,6 +44,14 @@ export function showLoss({ givenUp }: Loss): string {
   return givenUp === undefined ? '' : `gave up ${showVersions(givenUp)}\n`
 }
 
+/** The cluster would advise creating the bucket, which takes the name that a revert needs. */
+async function refuseRemoved({ store, limits }: Run, bucket: string): Promise<void> {
+  const { buckets } = await store.admin.undo.get(bucket, limits)
+  if (buckets.length === 0 || buckets.some(({ removedMs }) => removedMs === 0)) return
+  const advice = `bring it back with "holdfast revert ${bucket} --at TIME", or give it up with "holdfast erase ${bucket} -r --deleted-only"`
+  throw new StoreError('CONDITION_FAILED', `bucket ${bucket} was removed, so its period cannot be set: ${advice}`)
+}
+
 export function addBucketUndoCommand(parent: Command, surroundings: Surroundings): void {
   withCommon(parent.command('undo [bucket] [period]'))
     .description('show how far back deletes and overwrites can be undone, or set it: 1h to 90d, off or default')
@@ -53,6 +61,7 @@ export function addBucketUndoCommand(parent: Command, surroundings: Surroundings
       const periodMs = period === undefined || period === 'default' ? period : parsePeriod(period)
       return runWithStore(surroundings, flags, (run) =>
         suggestBucket(run, bucket ?? '', async () => {
+          if (bucket !== undefined && periodMs !== undefined) await refuseRemoved(run, bucket)
           const loss = periodMs === undefined ? {} : await setPeriod(run, { bucket, periodMs, confirm: flags.yes })
           const list = await run.store.admin.undo.get(bucket, run.limits)
           if (bucket !== undefined && list.buckets.length === 0)

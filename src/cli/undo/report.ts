@@ -66,7 +66,7 @@ function showStaying(report: EraseReport): string[] {
       .filter(([reason]) => refused.some((one) => one.reason === reason))
       .map(([reason, advice]) => `${reason}: ${advice}`),
     ...listed(
-      'A copy or a move gave the data of these keys another name. It stays until that name is erased too:',
+      'A copy or a move gave the data of these keys another name. Erase that name too, unless this run covered it:',
       shared.map((key) => [key]),
       sharedCount,
     ),

@@ -109,8 +109,8 @@ export interface UndoAdmin {
   /** Repeating a change has no further effect. */
   set(change: UndoChange, options?: CallLimits): Promise<UndoChanged>
   /**
-   * Erases versions permanently, also in removed buckets of this name. Live ones need `s3:DeleteObjectVersion` too.
-   * Open multipart uploads stay. After a failure, repeat the call.
+   * Erases versions permanently, also in removed buckets of this name. Live ones also need `s3:DeleteObject` and
+   * `s3:DeleteObjectVersion`. Open multipart uploads stay. After a failure, repeat the call.
    */
   erase(bucket: string, options: EraseOptions): Promise<EraseTotals>
 }

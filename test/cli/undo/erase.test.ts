@@ -80,7 +80,7 @@ describe('erase', () => {
       expect((await stored(t)).live).to.deep.equal(['a'])
       await overwrite(t, 'b')
       await t.show('erase photos/b --deleted-only --yes', { as, says: /not checked: archives/ })
-      const eraser = await userWith(t, 'eraser', 'holdfast:Undo', 's3:DeleteObjectVersion')
+      const eraser = await userWith(t, 'eraser', 'holdfast:Undo', 's3:DeleteObject', 's3:DeleteObjectVersion')
       await t.show('erase photos/a --yes', {
         code: 4,
         as: eraser,

@@ -50,6 +50,7 @@ describe('the period of undo', () => {
       expect(reclaimableBytes).to.equal(Object.values(reclaimable).reduce((a, b) => a + b))
       await t.show('rm photos/a')
       await t.show('rb photos')
+      await t.show('bucket undo photos 30d', { code: 4, says: /was removed.*bring it back/ })
       await t.show('bucket undo photos', { says: /REMOVED\nphotos .* 2 +8 B .*:\d\d\n[^]*holdfast revert/ })
     }),
   )

@@ -117,12 +117,13 @@ async function raftFailure(directory: string, args: readonly string[]): Promise<
 
 async function clusterFailure(
   directory: string,
-  { faults, sites, recovery }: Extract<Mutant['finder'], { by: 'cluster' }>,
+  { faults, sites, recovery, undo }: Extract<Mutant['finder'], { by: 'cluster' }>,
   args: readonly string[],
 ) {
   const only = faults === undefined ? [] : ['--faults', faults]
   if (sites === true) only.push('--sites')
   if (recovery === true) only.push('--recovery')
+  if (undo === true) only.push('--undo')
   const sim = [join(directory, 'tools/sim.js'), '--level', 'cluster', '--limit', '120', ...only, ...args]
   const { output, code } = await run(sim)
   const failed = /seed (\d+) FAILED: (.*)/.exec(output)

@@ -41,6 +41,7 @@ export interface Task {
   readonly partitions?: boolean | undefined
   readonly members?: boolean | undefined
   readonly archive?: boolean | undefined
+  readonly undo?: boolean | undefined
   readonly migration?: boolean | undefined
   readonly recovery?: boolean | undefined
   readonly alerts?: boolean | undefined
@@ -129,6 +130,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     alerts: task.alerts === true ? { crypto: nodeCrypto } : undefined,
     roll: task.roll === true ? { crypto: nodeCrypto } : undefined,
     archive: task.archive === true ? { crypto: nodeCrypto } : undefined,
+    undo: task.undo === true ? { crypto: nodeCrypto } : undefined,
     migration: task.migration === true ? { crypto: nodeCrypto } : undefined,
   }
   const result = await simulate({ ...options, trace: tracer(task, trace) })

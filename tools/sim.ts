@@ -64,6 +64,7 @@ cluster level only:
   --growth          grow from one disk to three machines under load; even seeds have faults
   --members         grow to three meta members and replace each of them, with crashes and partitions
   --archive         archive a cluster to an S3 store under faults, and restore every point
+  --undo            read and revert earlier times under faults, on full disks and after restores
   --migration       migrate a bucket from an S3 store that changes and fails, with crashes
   --recovery        one or three servers with rollbacks, damaged files and restores; the operator follows their advice
   --alerts          one to five servers; a failure must cause one alert within 90 s, and a planned restart none
@@ -113,6 +114,7 @@ function parseFlags(args: string[]) {
         growth: { type: 'boolean' },
         members: { type: 'boolean' },
         archive: { type: 'boolean' },
+        undo: { type: 'boolean' },
         migration: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
@@ -155,25 +157,21 @@ interface Settings {
   readonly workers: number
 }
 
-/** Options that only the cluster simulator uses. */
-const clusterOptions = [
-  'chaos',
-  'clients',
-  'faults',
-  'storage',
-  'volumes',
-  'erasure',
-  'sites',
+/** Scenarios that take no other option of the cluster simulator. */
+const fixedScenarios = [
   'partitions',
   'growth',
   'members',
-  'archive',
   'migration',
   'recovery',
   'alerts',
   'roll',
-  'space',
+  'archive',
+  'undo',
 ] as const
+const scenarioFlags = ['volumes', 'erasure', 'sites', ...fixedScenarios, 'space'] as const
+/** Options that only the cluster simulator uses. */
+const clusterOptions = ['chaos', 'clients', 'faults', 'storage', ...scenarioFlags] as const
 
 /** Rejects options that the run would ignore, because the user expects them to have an effect. */
 function checkTogether(flags: Flags, level: Level | 'all'): void {
@@ -189,16 +187,7 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
-  for (const scenario of [
-    'partitions',
-    'growth',
-    'members',
-    'migration',
-    'recovery',
-    'alerts',
-    'roll',
-    'archive',
-  ] as const) {
+  for (const scenario of fixedScenarios) {
     const others = clusterOptions.filter((name) => name !== scenario)
     if (flags[scenario] === true) refuse(others, `--${scenario}`)
   }
@@ -247,6 +236,7 @@ function settingsOf(flags: Flags): Settings {
       growth: flags.growth,
       members: flags.members,
       archive: flags.archive,
+      undo: flags.undo,
       migration: flags.migration,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,
@@ -276,34 +266,11 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (replay !== undefined) return `npm run sim -- --replay ${replay} --trace`
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
-    if (
-      ![
-        task.partitions,
-        task.growth,
-        task.members,
-        task.migration,
-        task.recovery,
-        task.alerts,
-        task.roll,
-        task.archive,
-      ].includes(true)
-    )
-      parts.push(`--chaos ${task.chaosMs}`)
+    if (!fixedScenarios.some((name) => task[name] === true)) parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined && task.space !== true) parts.push(`--clients ${task.clients}`)
     if (task.storage !== undefined) parts.push(`--storage ${task.storage}`)
-    if (task.volumes === true) parts.push('--volumes')
-    if (task.erasure === true) parts.push('--erasure')
-    if (task.partitions === true) parts.push('--partitions')
-    if (task.growth === true) parts.push('--growth')
-    if (task.members === true) parts.push('--members')
-    if (task.archive === true) parts.push('--archive')
-    if (task.migration === true) parts.push('--migration')
-    if (task.recovery === true) parts.push('--recovery')
-    if (task.alerts === true) parts.push('--alerts')
-    if (task.roll === true) parts.push('--roll')
-    if (task.space === true) parts.push('--space')
-    if (task.sites === true) parts.push('--sites')
+    for (const name of scenarioFlags) if (task[name] === true) parts.push(`--${name}`)
   }
   return `npm run sim -- ${parts.join(' ')} --trace`
 }

@@ -14,12 +14,13 @@ import { objects } from './features/objects.ts'
 import { restarts } from './features/restarts.ts'
 import { s3 } from './features/s3.ts'
 import { stripes } from './features/stripes.ts'
+import { undo } from './features/undo.ts'
 import { uploads } from './features/uploads.ts'
 import type { Tally } from './tally.ts'
 import type { Context, Feature, Loop } from './types.ts'
 
 /** The restore from the backups comes last, because it replaces the cluster. */
-const allFeatures = [objects, s3, fullDisks, stripes, uploads, leveldb, restarts, archive, backups]
+const allFeatures = [objects, s3, undo, fullDisks, stripes, uploads, leveldb, restarts, archive, backups]
 /** A run whose events are still lacking this long after its time fails. */
 const overtimeMs = 10 * 60_000
 const progressMs = 60_000

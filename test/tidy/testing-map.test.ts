@@ -101,6 +101,11 @@ describe('test/COVERAGE.md: the map of the scenarios', () => {
     expect(rules).to.deep.equal(Array.from({ length: 13 }, (_, i) => `| archive rule ${i + 1} `))
   })
 
+  it('has tests for each rule of undo', () => {
+    const rules = sectionOf('The undo rules', 8).match(/^\| undo rule \d+ (?=.*`test\/)/gm)
+    expect(rules).to.deep.equal(Array.from({ length: 8 }, (_, i) => `| undo rule ${i + 1} `))
+  })
+
   it('names only tests that exist', () => {
     const missing: string[] = []
     for (const { number, references } of rows) {

@@ -5,7 +5,13 @@ export type Finder =
   /** `scenario`: a file in test/sim/raft/seeds, for cases that random runs rarely reach. */
   | { readonly by: 'raft'; readonly scenario?: string }
   /** `faults`: restricts the faults, where others would hide the bug. The others select that simulation. */
-  | { readonly by: 'cluster'; readonly faults?: string; readonly sites?: boolean; readonly recovery?: boolean }
+  | {
+      readonly by: 'cluster'
+      readonly faults?: string
+      readonly sites?: boolean
+      readonly recovery?: boolean
+      readonly undo?: boolean
+    }
   | { readonly by: 'test'; readonly file: string }
 
 export interface Mutant {

@@ -56,6 +56,7 @@ export const releaseSeeds: Readonly<Record<Scenario, number>> = {
   alerts: 100,
   roll: 50,
   archive: 50,
+  undo: 30,
 }
 export const scenarios = Object.keys(releaseSeeds) as readonly Scenario[]
 

@@ -82,6 +82,7 @@ export type Scenario =
   | 'alerts'
   | 'roll'
   | 'archive'
+  | 'undo'
 
 export interface Swarm {
   readonly scenario: Scenario

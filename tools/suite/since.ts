@@ -26,12 +26,12 @@ function row(tests: string, simulated: readonly Scenario[] = [], others: readonl
 }
 
 const metadata = 'ageing metadata meta-damage stale-metadata backups restore lost-replies slow-hosts'
-const data = 'ageing engine disks repair erasure space'
+const data = 'ageing engine disks repair erasure space undo'
 const servers = 'ageing server start replacement tasks first-year upgrades/roll'
 
 /** By source folder. The row of the innermost folder applies. */
 export const rows: Readonly<Record<string, Row>> = {
-  'src/archive': row('ageing archive drills/lose-everything', ['archive']),
+  'src/archive': row('ageing archive drills/lose-everything', ['archive', 'undo']),
   'src/base': row('server clients', ['plain', 'recovery']),
   'src/cli': row('clients tasks first-year install/readme-tour install/single', [], ['demo']),
   'src/config': row('start security install/single install/up'),
@@ -57,11 +57,19 @@ export const rows: Readonly<Record<string, Row>> = {
   'src/main/archiver': row('archive'),
   'src/main/service': row('package install/install-server install/systemd-setup'),
   'src/meta': row(metadata, ['plain', 'partitions', 'members', 'recovery'], olderReleases),
-  'src/meta/control': row('repair erasure space disks replacement', ['plain', 'erasure', 'space', 'growth', 'members']),
+  'src/meta/control': row('repair erasure space undo disks replacement', [
+    'plain',
+    'erasure',
+    'space',
+    'growth',
+    'members',
+    'undo',
+  ]),
+  'src/meta/undo': row('ageing undo drills/wrong-delete', ['undo']),
   'src/model': row('clients server', ['plain'], olderReleases),
   'src/ports': row('server', ['plain', 'recovery']),
   'src/replication': row('replication migration drills/lose-site', ['sites', 'migration']),
-  'src/sdk': row('clients lost-replies erasure volumes', ['plain', 'erasure', 'partitions', 'space']),
+  'src/sdk': row('clients lost-replies erasure volumes undo', ['plain', 'erasure', 'partitions', 'space', 'undo']),
   'src/server': row(`${servers} meta-damage stale-metadata backups restore`, ['recovery', 'growth']),
   'src/server/address': row('address endpoint/address-setting'),
   'src/server/alerts': row('alerts', ['alerts']),

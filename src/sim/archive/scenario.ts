@@ -25,7 +25,6 @@ import { sleep } from '../../sdk/call/scope.ts'
 import { type Counts, describeCounts } from '../check/counts.ts'
 import { Values } from '../clients/values.ts'
 import type { ClientHost } from '../cluster/client-host.ts'
-import { type FaultKind, Nemesis } from '../cluster/nemesis.ts'
 import { SimFailure, type SimOptions } from '../cluster/outcome.ts'
 import { bystander, type RunSummary, SimRun } from '../cluster/run.ts'
 import type { MemoryRequest } from '../s3/answers.ts'
@@ -46,7 +45,6 @@ const hourMs = 3_600_000
 const dayMs = 24 * hourMs
 const chaosMs = 60_000
 const quietNet = { delayMinMs: 0.5, delayMeanMs: 2, lossRate: 0, duplicateRate: 0 }
-const faultKinds: readonly FaultKind[] = ['crash-leader', 'crash-meta', 'crash-storage', 'power-loss', 'split', 'pause']
 const foreignFiles = ['notes.txt', 'packs/notes.txt']
 
 export class ArchiveScenario extends SimRun {
@@ -133,6 +131,7 @@ export class ArchiveScenario extends SimRun {
     s3.intercept = (request) => this.#faultOf(request)
     await this.#site.start()
     await admin.version.raise()
+    if (this.options.seed % 2 === 1) await admin.undo.set({ periodMs: 7 * dayMs })
     await this.#user.prepare()
     const settings = {
       everyMs: 8000,
@@ -233,23 +232,8 @@ export class ArchiveScenario extends SimRun {
   }
 
   async #chaos(): Promise<void> {
-    const { random, world, net } = this
-    const { metas, storages } = this.#site
-    const nemesis = new Nemesis({
-      world,
-      net,
-      metas,
-      storages,
-      clients: [],
-      kinds: faultKinds,
-      addedKinds: [],
-      random: random.fork('nemesis'),
-      meanMs: random.between(4000, 15_000),
-      leader: () => this.#site.leader?.host.id,
-      intactCopies: () => 0,
-      everOn: () => 0,
-      operate: () => undefined,
-    })
+    const { random, world } = this
+    const nemesis = this.#site.nemesis(random.fork('nemesis'), random.between(4000, 15_000))
     this.#hasFaults = true
     nemesis.start()
     const running = Promise.all([

@@ -1,6 +1,7 @@
 /** A cluster of real nodes: the one that is archived, or one that a point is restored into. */
 
 import { equalBytes } from '../../base/bytes.ts'
+import type { MetaConfig } from '../../config/types.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
@@ -13,6 +14,7 @@ import { chunkBytes } from '../clients/store-worker.ts'
 import { killProcess, type SimContext } from '../cluster/context.ts'
 import { masterKeyOnly, metaConfig, type Timers } from '../cluster/meta-config.ts'
 import { MetaHost } from '../cluster/meta-host.ts'
+import { type FaultKind, Nemesis } from '../cluster/nemesis.ts'
 import { bystander, type SimRun } from '../cluster/run.ts'
 import { RealStorageHost } from '../cluster/storage-host.ts'
 import type { SimProcess, World } from '../world/clock.ts'
@@ -26,6 +28,11 @@ const timers: Timers = {
   health: { heartbeatMs: 1500, suspectMs: 5000, downMs: 10_000 },
 }
 const diskTimes = { writeMs: 0.2, syncMs: 2, stallRate: 0, stallMs: 0 }
+const faultKinds: readonly FaultKind[] = ['crash-leader', 'crash-meta', 'crash-storage', 'power-loss', 'split', 'pause']
+
+interface Tuning extends Pick<SimContext, 'diskSizes'> {
+  readonly meta?: Partial<MetaConfig>
+}
 
 export class Site implements SimContext {
   readonly world: World
@@ -33,6 +40,7 @@ export class Site implements SimContext {
   readonly random: Seeded
   readonly invariants: Invariants
   readonly scrubs = false
+  readonly diskSizes: SimContext['diskSizes']
   /** Begins the names of its processes. */
   readonly prefix: string
   readonly meta: readonly string[]
@@ -47,7 +55,8 @@ export class Site implements SimContext {
   readonly #security: NodeSecurity
 
   /** Site 0 is the original. The others have one machine. */
-  constructor(run: SimRun, number: number, crypto: Crypto, masterKey: Uint8Array) {
+  constructor(run: SimRun, number: number, crypto: Crypto, masterKey: Uint8Array, tuning: Tuning = {}) {
+    this.diskSizes = tuning.diskSizes
     this.#run = run
     this.world = run.world
     this.net = run.net
@@ -62,7 +71,7 @@ export class Site implements SimContext {
     this.keyFiles = peers.map(() => [masterKey])
     this.metas = peers.map(({ id, address }, at) => {
       const place = { id, listen: address, advertise: [address], peers, machine: `host${at + 1}` }
-      return new MetaHost(this, { ...metaConfig(at, peers.length, timers), ...place }, diskTimes, {})
+      return new MetaHost(this, { ...metaConfig(at, peers.length, timers), ...place, ...tuning.meta }, diskTimes, {})
     })
     this.storages = machines.map((i) => {
       const place = { id: `${prefix}s${i}`, zone: 'z1', machine: `host${i}`, address: `10.${number}.0.${i}:7500`, meta }
@@ -93,6 +102,26 @@ export class Site implements SimContext {
     ) {
       await sleep(clock, 300, new AbortController().signal)
     }
+  }
+
+  /** It crashes, pauses and separates the nodes. */
+  nemesis(random: Seeded, meanMs: number): Nemesis {
+    const { world, net, metas, storages } = this
+    return new Nemesis({
+      world,
+      net,
+      metas,
+      storages,
+      clients: [],
+      kinds: faultKinds,
+      addedKinds: [],
+      random,
+      meanMs,
+      leader: () => this.leader?.host.id,
+      intactCopies: () => 0,
+      everOn: () => 0,
+      operate: () => undefined,
+    })
   }
 
   destroy(): void {

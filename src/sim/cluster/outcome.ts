@@ -31,6 +31,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly roll?: { readonly crypto: Crypto } | undefined
   /** Archives a cluster under faults, and restores every point. */
   readonly archive?: { readonly crypto: Crypto } | undefined
+  /** Reads and reverts earlier times under faults, on full disks and after restores. */
+  readonly undo?: { readonly crypto: Crypto } | undefined
   /** The faults to choose from. By default the seed selects a subset. */
   readonly faults?: readonly FaultKind[] | undefined
   /** Virtual time during which faults are injected. */

@@ -91,6 +91,8 @@ export class RecoveryScenario extends SimRun implements RecoveryContext {
       while (!server.isReady) await this.sleep(200)
     }
     await tryCall(this, (store) => store.buckets.create(bucket))
+    // With undo, no delete reaches the garbage collection within a run.
+    if (this.options.seed % 2 === 0) await tryCall(this, (store) => store.admin.undo.set({ bucket, periodMs: 0 }))
     await this.#recoverAll()
   }
 

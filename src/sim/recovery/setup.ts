@@ -5,6 +5,7 @@ import { sealAuthority } from '../../meta/enrollment/sealed-key.ts'
 import { addressOf } from '../../model/address.ts'
 import { enrollmentLimits } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
+import { undoPeriods } from '../../model/objects/undo.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import { createClient } from '../../sdk/client.ts'
 import { Enrollment } from '../../server/enrollment/enrollment.ts'
@@ -46,7 +47,11 @@ export async function initCluster(ports: ServerPorts): Promise<Enrollment> {
   const { env, place } = ports
   const address = await startOnlyMember(ports, place.name)
   const store = createClient(env, { meta: [address] })
-  await closeAfter(store, store.admin.defaults.set({ replicas: 'grow' }))
+  const { defaults, undo } = store.admin
+  await closeAfter(
+    store,
+    Promise.all([defaults.set({ replicas: 'grow' }), undo.set({ periodMs: undoPeriods.defaultMs })]),
+  )
   // The call for this needs security, which is off here.
   await ports.supervisor.metaNode?.propose({
     kind: 'importAuthority',

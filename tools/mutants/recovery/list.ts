@@ -8,6 +8,7 @@ import { marks } from './marks.ts'
 import { metaDamage } from './meta-damage.ts'
 import { restore } from './restore.ts'
 import { start } from './start.ts'
+import { undo } from './undo.ts'
 import { wrongState } from './wrong-state.ts'
 
 export const recovery: readonly Mutant[] = [
@@ -18,5 +19,6 @@ export const recovery: readonly Mutant[] = [
   ...metaDamage,
   ...restore,
   ...start,
+  ...undo,
   ...wrongState,
 ]

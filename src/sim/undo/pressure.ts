@@ -1,0 +1,89 @@
+/** Fills small disks with kept data. A put, a repair and a conversion must each get their space from it. */
+
+import { createClient } from '../../sdk/client.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import { bystander } from '../cluster/run.ts'
+import { objectBytes, spaceChunkBytes, spaceDiskSizes } from '../space/plan.ts'
+import type { SimDevice } from '../world/disk.ts'
+import { contentTypeOf, Past } from './past.ts'
+import type { Stage } from './stage.ts'
+
+const bucket = 'large'
+const liveKeys = ['0', '1', '2', '3', '4', '5']
+/** They leave about 27 MiB of kept data on each disk. */
+const rounds = 16
+
+export const needs = ['repair', 'put', 'conversion'] as const
+
+export class Pressure {
+  readonly #stage: Stage
+  readonly #store: Store
+  readonly #devices: readonly SimDevice[]
+  readonly #past = new Past(bucket)
+  readonly #bytes: Uint8Array
+
+  constructor(stage: Stage) {
+    const { site } = stage
+    this.#stage = stage
+    this.#store = createClient(site.env(bystander('writer')), { meta: site.meta, chunkBytes: spaceChunkBytes })
+    this.#devices = site.storages.flatMap(({ devices }) => devices)
+    this.#bytes = site.random.bytes(objectBytes)
+  }
+
+  /** The disks have their old size afterwards. */
+  async run(need: (typeof needs)[number]): Promise<void> {
+    const [stage, store, past] = [this.#stage, this.#store, this.#past]
+    const capacityBytes = Math.max(...this.#devices.map((device) => device.capacityBytes))
+    await store.buckets.create(bucket)
+    for (let round = 0; round < rounds; round++) await this.#overwrite()
+    await this.#put('deleted')
+    await stage.sleep(10_000)
+    for (const device of this.#devices) device.capacityBytes -= device.freeBytes() - spaceDiskSizes.reserveBytes
+    await store.delete(bucket, 'deleted')
+    await stage.sleep(10_000)
+    if ((await past.reachable(store)).length < rounds) throw new Error('undo gave up data that nothing needed')
+    if (need === 'repair') await this.#repair()
+    else if (need === 'conversion') await this.#convert()
+    else await this.#overwrite()
+    const reachable = await past.reachable(store)
+    if (reachable[0] === past.moments[0]) throw new Error(`the ${need} needed no space, so the run proves nothing`)
+    if (need === 'put' && reachable.length < 3) throw new Error('a few puts made undo give up everything')
+    for (const moment of reachable.slice(0, 1)) await past.revert(store, moment)
+    if (need === 'put') for (let round = 0; round < rounds; round++) await this.#overwrite()
+    for (const moment of (await past.reachable(store)).slice(0, 1)) await past.read(store, moment)
+    stage.count(`${need}s on full disks`)
+    for (const device of this.#devices) device.capacityBytes = capacityBytes
+    await store.admin.undo.erase(bucket, { prefix: '' })
+    await store.close()
+  }
+
+  async #put(key: string): Promise<void> {
+    const bytes = this.#bytes.slice()
+    bytes.set(this.#stage.site.random.bytes(8))
+    await this.#store.put(bucket, key, bytes, { contentType: contentTypeOf(bytes) })
+  }
+
+  async #overwrite(): Promise<void> {
+    for (const key of liveKeys) await this.#put(key)
+    await this.#past.note(this.#store)
+  }
+
+  async #repair(): Promise<void> {
+    const stage = this.#stage
+    const ids = await Promise.all(liveKeys.map((key) => stage.chunksOf(bucket, key)))
+    await stage.sleep(0)
+    const storage = stage.loseDisk()
+    await stage.untilRepaired(ids.flat())
+    storage.start()
+  }
+
+  async #convert(): Promise<void> {
+    await this.#store.erasure.set(bucket, '2+2', { afterMs: 0 })
+    for (const key of liveKeys) {
+      await this.#stage.until('convert on full disks', async () => {
+        const { chunks } = await this.#store.stat(bucket, key)
+        return chunks.every(({ stripe }) => stripe !== undefined) ? undefined : `${key} is not coded`
+      })
+    }
+  }
+}

@@ -1,0 +1,77 @@
+/** Mutants of the undo rules. */
+
+import { type Finder, type Mutant, mutant } from '../mutant.ts'
+
+const sim: Finder = { by: 'cluster', undo: true }
+const core: Finder = { by: 'test', file: 'test/core/meta/undo.test.js' }
+const leader: Finder = { by: 'test', file: 'test/meta/control/undo.slow.test.js' }
+const rewind: Finder = { by: 'test', file: 'test/sdk/rewind/undo.test.js' }
+const command: Finder = { by: 'test', file: 'test/cli/undo/erase.test.js' }
+const versions = 'core/meta/objects/versions.js'
+const manifests = 'core/meta/objects/manifests.js'
+const queue = 'core/meta/undo/queue.js'
+const erase = 'core/meta/undo/erase.js'
+const pressure = 'meta/control/space/pressure.js'
+
+export const undo: readonly Mutant[] = [
+  mutant('undo rule 1: an overwrite keeps nothing', versions, sim, [
+    'keepVersion(tx, slot, destroyed, sequenceOf(destroyed))',
+    '',
+  ]),
+  mutant('undo rule 1: a delete keeps nothing', versions, core, [
+    'keepVersion(tx, slot, object, sequenceOf(object))',
+    '',
+  ]),
+  mutant('undo rule 1: kept data enters the trash', manifests, core, ['(manifest.kept === undefined)', '(true)']),
+  mutant('undo rule 1: a restored object goes with its record', manifests, core, [' || left.references > 0', '']),
+  mutant('undo rule 1: a kept chunk counts as lost', 'meta/control/repair/discarded.js', leader, [
+    " && record.state !== 'kept'",
+    '',
+  ]),
+  mutant('undo rule 2: the horizon stays', queue, core, ['[before, ...passed]', '[before]']),
+  mutant('undo rule 2: a key is newer before the horizon', 'sdk/rewind/history.js', rewind, [
+    'atMs < horizonMs',
+    'false',
+  ]),
+  mutant('undo rule 3: kept data blocks a put', pressure, leader, [
+    'await this.#parts.undo.space.release(needs, last, expiringMs)',
+    'false',
+  ]),
+  mutant('undo rule 3: kept data blocks a conversion', pressure, sim, ['this.#parts.conversionWaits()', 'false']),
+  mutant('undo rule 3: full disks alone end undo', pressure, leader, ['this.#parts.conversionWaits()', 'true']),
+  mutant('undo rule 3: writes free nothing', 'core/space/undo-debt.js', leader, ['excessBytes <= 0', 'true']),
+  mutant('undo rule 4: one clock ends a period', queue, core, ['> confirmedMs(tx)', '> tx.nowMs']),
+  mutant('undo rule 4: held deletes hold nothing', queue, core, ['tx.cluster().deletesHeld', 'false']),
+  mutant('undo rule 4: the records have no limit', 'core/space/undo-records.js', leader, [
+    'kept + live - peak - spareRecords',
+    '0',
+  ]),
+  mutant('undo rule 5: any reader gets a kept version', 'meta/access/rights.js', rewind, [
+    'isKeptId(versionId)',
+    'false',
+  ]),
+  mutant('undo rule 5: any reader lists kept versions', 'meta/access/call-rules.js', rewind, ['[toUndo]', '[]']),
+  mutant('undo rule 5: an id works under any name', 'core/meta/undo/read.js', core, [
+    'queueOf(state, id.bucket)?.name !== name',
+    'false',
+  ]),
+  mutant('undo rule 6: an unreadable version is restored', 'meta/undo/readable.js', leader, [
+    'isReadable(deps, chunk)',
+    'true',
+  ]),
+  mutant('undo rule 7: a rotation skips kept versions', 'core/meta/keys/sealed-records.js', sim, ["'~r'", "'~z'"]),
+  mutant('undo rule 7: a restored cluster claims the past', 'archive/image/load.js', sim, [
+    'restoredMs: head.timeMs',
+    'restoredMs: 0',
+  ]),
+  mutant('undo rule 7: an archive counts kept references', 'archive/image/live.js', sim, [
+    ' && manifest.kept === undefined',
+    '',
+  ]),
+  mutant('undo rule 8: erase ignores a lock', erase, command, [
+    'slot, found.object, false)',
+    'slot, Object.assign(found.object, { attributes: undefined }), false)',
+  ]),
+  mutant('undo rule 8: erased data has a grace period', erase, core, ['target, erasedMs)', 'target, tx.nowMs)']),
+  mutant('undo rule 8: erase uncovers a version', erase, core, ['found.isMarker &&', 'false &&']),
+]

@@ -36,7 +36,15 @@ export function useSessionView(): readonly [SessionView | undefined, () => void]
   return [view, () => setRound((before) => before + 1)]
 }
 
-export type Right = 'Monitor' | 'Operate' | 'Quotas' | 'Membership' | 'ManageJobs' | 'ReadAccess' | 'ManageAccess'
+export type Right =
+  | 'Monitor'
+  | 'Operate'
+  | 'Quotas'
+  | 'Membership'
+  | 'ManageJobs'
+  | 'ReadAccess'
+  | 'ManageAccess'
+  | 'Undo'
 
 export interface Rights {
   readonly may: (right: Right) => boolean

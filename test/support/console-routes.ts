@@ -57,7 +57,7 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(readers, false, 'POST /api/selection/count', 'POST /api/selection/delete', 'POST /api/archive'),
   ...rows(readers, false, 'GET /api/deleted', 'POST /api/rewind/begin', 'POST /api/rewind/step'),
   ...rows(readers, false, 'POST /api/bucket/review', 'POST /api/bucket/setting'),
-  ...rows(admins, false, 'GET /api/quotas', 'POST /api/quota', 'GET /api/refusals'),
+  ...rows(admins, false, 'GET /api/quotas', 'POST /api/quota', 'GET /api/refusals', 'GET /api/buckets/removed'),
   ...rows(operators, false, 'GET /api/node/impact'),
   ...rows(operators, false, 'POST /api/node/maintenance', 'POST /api/node/drain', 'POST /api/node/activate'),
   ...rows(admins, false, 'GET /api/access', 'GET /api/policy', 'POST /api/grant'),

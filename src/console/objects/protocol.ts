@@ -2,6 +2,7 @@
 
 import type { ExpiryPreview } from '../../sdk/api/bucket-types.ts'
 import type { Tags } from '../../sdk/api/object-types.ts'
+import type { BucketUndo } from '../../sdk/undo/types.ts'
 
 /** The most objects and folders that one selection names. */
 export const selectedMax = 1000
@@ -80,4 +81,10 @@ export interface DeletedPage {
   /** A folder has no time. */
   readonly entries: readonly { readonly key: string; readonly deletedMs?: number }[]
   readonly next?: string | undefined
+}
+
+export interface RemovedBuckets {
+  /** The last to be removed comes first. */
+  readonly buckets: readonly BucketUndo[]
+  readonly total: number
 }

@@ -5,12 +5,23 @@ import { isCleanPath, quote } from '../../model/names.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import type { RewindStart, RewindStep } from '../../sdk/rewind/types.ts'
 import type { Input } from '../routes/input.ts'
-import type { DeletedPage } from './protocol.ts'
+import type { DeletedPage, RemovedBuckets } from './protocol.ts'
 
 const stepMax = 200
 
 export function beginRewind(store: Store, input: Input, limits: CallLimits): Promise<RewindStart> {
-  return store.rewind.begin(input.userBucket(), { ...limits, prefix: input.optional('prefix'), at: input.text('at') })
+  const options = { prefix: input.optional('prefix'), at: input.text('at'), into: input.optional('into') || undefined }
+  return store.rewind.begin(input.userBucket(), { ...limits, ...options })
+}
+
+export async function listRemoved(store: Store, _input: Input, limits: CallLimits): Promise<RemovedBuckets> {
+  try {
+    const removed = (await store.admin.undo.get(undefined, limits)).buckets.filter(({ removedMs }) => removedMs !== 0)
+    return { buckets: removed.sort((a, b) => b.removedMs - a.removedMs).slice(0, stepMax), total: removed.length }
+  } catch (error) {
+    if (isStoreError(error) && error.code === 'INCOMPATIBLE_VERSION') return { buckets: [], total: 0 }
+    throw error
+  }
 }
 
 /** It only plans, unless `apply` is set. */
@@ -25,6 +36,9 @@ export function rewindStep(store: Store, input: Input, limits: CallLimits): Prom
       prefix: input.optional('prefix'),
       atMs: required('atMs'),
       skipAfter: required('skipAfter'),
+      keptOf: input.integer('keptOf') || undefined,
+      horizonMs: input.integer('horizonMs'),
+      into: input.optional('into') || undefined,
     },
     {
       ...limits,

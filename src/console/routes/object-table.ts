@@ -4,7 +4,7 @@ import { downloadArchive, offerArchive } from '../objects/archive.ts'
 import { reviewSetting, saveSetting } from '../objects/bucket-settings.ts'
 import { sendImage, showPreview } from '../objects/preview.ts'
 import { removeStep } from '../objects/removal.ts'
-import { beginRewind, createFolder, listDeleted, rewindStep } from '../objects/rewind.ts'
+import { beginRewind, createFolder, listDeleted, listRemoved, rewindStep } from '../objects/rewind.ts'
 import { checkRights, listFolders } from '../objects/rights.ts'
 import { countSelection } from '../objects/selection.ts'
 import { shareObject, showSharing } from '../objects/share.ts'
@@ -45,6 +45,7 @@ export const objectRoutes: readonly Route[] = [
   { method: 'GET', path: '/api/versions', permission: 's3:ListBucketVersions', answer: calling(listVersions) },
   { method: 'POST', path: '/api/object/restore', permission: 's3:PutObject', answer: calling(restoreVersion) },
   { method: 'GET', path: '/api/deleted', permission: 's3:ListBucketVersions', answer: calling(listDeleted) },
+  { method: 'GET', path: '/api/buckets/removed', permission: 'holdfast:Undo', answer: calling(listRemoved) },
   { method: 'POST', path: '/api/rewind/begin', permission: 's3:ListBucketVersions', answer: calling(beginRewind) },
   { method: 'POST', path: '/api/rewind/step', permission: 's3:PutObject', answer: calling(rewindStep) },
   { method: 'POST', path: '/api/folder/create', permission: 's3:PutObject', answer: calling(createFolder) },

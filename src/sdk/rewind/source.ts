@@ -1,5 +1,6 @@
 /** Finds what undo keeps for a rewind. The time chooses among the buckets that have had one name. */
 
+import { formatDate } from '../../core/auth/dates.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { undoVersion } from '../../model/objects/undo.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -20,8 +21,9 @@ export interface Source {
 
 const lifetimesMax = 3
 
+/** With milliseconds, so that the time can be given back. */
 function showTime(timeMs: number): string {
-  return new Date(timeMs).toISOString()
+  return formatDate(timeMs).replace('Z', `.${String(timeMs % 1000).padStart(3, '0')}Z`)
 }
 
 function showLifetimes(removed: readonly BucketUndo[]): string {

@@ -10,7 +10,9 @@ import { useQuery } from '../api.ts'
 import { Panel, Pending, showCount, Table } from '../labels.tsx'
 import { useReload } from '../manage/forms.tsx'
 import { CreateBucket, DeleteBucket } from '../manage/object-actions.tsx'
+import { Removed } from '../rewind/removed.tsx'
 import { linkTo } from '../route.ts'
+import { useRights } from '../session.ts'
 import { FolderLinks } from './places.tsx'
 import { type Question, useFolders, useMay } from './rights.ts'
 
@@ -53,6 +55,7 @@ export function Buckets({ stored }: { readonly stored: number }): VNode {
   const { value, error } = useQuery<BucketsPage>('/api/buckets?optional=true', version + stored)
   const { value: folders, error: foldersError } = useFolders(version)
   const { may, error: rightsError } = useMay([toCreate])
+  const rights = useRights()
   const isKnown = value !== undefined && folders !== undefined && may(toCreate) !== undefined
   const [first, second] = folders ?? []
   const isConfined = isKnown && !may(toCreate) && value.total <= 1 && second === undefined
@@ -85,6 +88,7 @@ export function Buckets({ stored }: { readonly stored: number }): VNode {
           )}
         </Panel>
       )}
+      {rights.canChange && rights.may('Undo') && <Removed version={version} reload={reload} />}
     </>
   )
 }

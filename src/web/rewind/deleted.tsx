@@ -60,7 +60,7 @@ function Deleted({ query, folder }: DeletedProps): VNode {
           <p>
             {hasPages
               ? 'None in this part of the folder.'
-              : 'None. Only a bucket with versioning keeps deleted objects.'}
+              : 'None. This list needs versioning. While undo is on, an administrator can bring objects back with Rewind.'}
           </p>
         )}
         {hasPages && (

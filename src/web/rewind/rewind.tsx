@@ -1,4 +1,4 @@
-/** The dialog that returns a folder to a past time: it asks for the time, shows the plan, and then applies it. */
+/** The dialogs that return a folder or a removed bucket to a past time: they ask for it, show the plan, and apply it. */
 
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -10,6 +10,7 @@ import { ErrorNote, showCount } from '../labels.tsx'
 import { Action, Choice, Field, type Step, type Values } from '../manage/forms.tsx'
 
 const shownMax = 20
+const timeHint = 'An age such as 2h, or a time such as 2026-01-31 14:00 UTC.'
 
 interface Progress {
   readonly state: 'running' | 'done' | 'stopped'
@@ -18,6 +19,7 @@ interface Progress {
   readonly shown: readonly RewindOutcome[]
   readonly listed: number
   readonly error?: string
+  readonly warning?: string | undefined
 }
 
 interface PassProps {
@@ -34,12 +36,18 @@ function rankOf({ action, note }: RewindOutcome): number {
 
 function advanced(before: Progress, step: RewindStep): Progress {
   const shown = [...before.shown, ...step.outcomes].sort((a, b) => rankOf(a) - rankOf(b)).slice(0, shownMax)
-  return { ...before, totals: withStep(before.totals, step), shown, listed: before.listed + step.outcomes.length }
+  const listed = before.listed + step.outcomes.length
+  return { ...before, totals: withStep(before.totals, step), shown, listed, warning: before.warning ?? step.warning }
+}
+
+function parametersOf({ bucket, prefix, into = '', atMs, skipAfter, keptOf = 0, horizonMs = 0 }: RewindStart): Values {
+  const numbers = Object.entries({ atMs, skipAfter, keptOf, horizonMs })
+  return { bucket, prefix, into, ...Object.fromEntries(numbers.map(([name, value]) => [name, String(value)])) }
 }
 
 /** Goes through the keys while it is shown. */
 function Pass({ start, deleteNewer, apply, onEnd }: PassProps): VNode {
-  const [{ state, totals, shown, listed, error }, setProgress] = useState<Progress>({
+  const [{ state, totals, shown, listed, error, warning }, setProgress] = useState<Progress>({
     state: 'running',
     totals: noTotals,
     shown: [],
@@ -50,8 +58,7 @@ function Pass({ start, deleteNewer, apply, onEnd }: PassProps): VNode {
     isStopped.current = true
   }
   useEffect(() => {
-    const { bucket, prefix, atMs, skipAfter } = start
-    const request = { bucket, prefix, atMs: String(atMs), skipAfter: String(skipAfter), deleteNewer, apply }
+    const request = { ...parametersOf(start), deleteNewer, apply }
     const run = async (): Promise<Partial<Progress>> => {
       for (let after = ''; !isStopped.current; ) {
         const step = await postJson<RewindStep>('/api/rewind/step', { ...request, after })
@@ -82,6 +89,7 @@ function Pass({ start, deleteNewer, apply, onEnd }: PassProps): VNode {
           </button>
         </p>
       )}
+      {warning !== undefined && <p class="trouble">Warning: {warning}.</p>}
       {error !== undefined && <ErrorNote error={error} />}
       {apply && state === 'stopped' && <p>To continue, rewind to {exactTime(start.atMs)} again.</p>}
       <ul class="keys">
@@ -102,8 +110,17 @@ interface RewindProps {
   readonly onEnd: () => void
 }
 
-async function plan({ bucket, prefix, onEnd }: RewindProps, { at = '', newer }: Values): Promise<Step> {
-  const begin = (time: string): Promise<RewindStart> => postJson('/api/rewind/begin', { bucket, prefix, at: time })
+async function plan({ bucket, prefix, onEnd }: RewindProps, { at = '', newer, into = '' }: Values): Promise<Step> {
+  const begin = (time: string): Promise<RewindStart> =>
+    postJson<RewindStart>('/api/rewind/begin', { bucket, prefix, into, at: time }).catch((error: unknown) => {
+      // The SDK names the option of the command line.
+      throw new Error(
+        messageOf(error).replace(
+          /--into( NAME)?/g,
+          into === '' ? '“Bring back” in the list of buckets' : '“New bucket”',
+        ),
+      )
+    })
   const start = await begin(at)
   const pass = { start, deleteNewer: newer === 'delete' }
   let isPlanned = false
@@ -113,9 +130,11 @@ async function plan({ bucket, prefix, onEnd }: RewindProps, { at = '', newer }: 
     const { startedMs } = await begin(exactTime(start.atMs))
     const children = (
       <>
-        <p>
-          To undo this, rewind to <code>{exactTime(startedMs)}</code> and delete newer objects.
-        </p>
+        {start.into === undefined && (
+          <p>
+            To undo this, rewind to <code>{exactTime(startedMs)}</code> and delete newer objects.
+          </p>
+        )}
         <Pass {...pass} apply onEnd={onEnd} />
       </>
     )
@@ -142,16 +161,27 @@ export function Rewind(props: RewindProps): VNode {
   const title = `Rewind ${showName(props.prefix || props.bucket)}`
   return (
     <Action label="Rewind" title={title} submit="Show plan" run={(values) => plan(props, values)}>
-      <p>Each object gets back the version that it had at that time. No version is removed, so this can be undone.</p>
-      <Field label="Time" name="at" hint="An age such as 2h, or a time such as 2026-01-31 14:00 UTC." required />
+      <p>Each object gets back the version that it had at that time. Versioning or undo keeps what is replaced.</p>
+      <Field label="Time" name="at" hint={timeHint} required />
       <Choice
         label="Newer objects"
         name="newer"
         options={[
           ['keep', 'Keep'],
-          ['delete', 'Delete (their versions stay)'],
+          ['delete', 'Delete'],
         ]}
       />
+    </Action>
+  )
+}
+
+export function BringBack({ bucket, onClose }: { readonly bucket: string; readonly onClose: () => void }): VNode {
+  const run = (values: Values): Promise<Step> => plan({ bucket, prefix: '', onEnd: () => undefined }, values)
+  return (
+    <Action label="Bring back" title={`Bring back ${bucket}`} submit="Show plan" run={run} onClose={onClose}>
+      <p>The objects of that time come back in a new bucket. Choose a time before the first of them was deleted.</p>
+      <Field label="Time" name="at" hint={timeHint} required />
+      <Field label="New bucket" name="into" initial={bucket} hint="A name that no bucket has now." required />
     </Action>
   )
 }

@@ -2,7 +2,7 @@
 
 import { readdir, readFile } from 'node:fs/promises'
 import { expect } from 'chai'
-import { contents, mark } from '../../sdk/rewind/kit.ts'
+import { contents, mark, weekMs } from '../../sdk/rewind/kit.ts'
 import { runScript, type Terminal } from '../lost-replies/terminal.ts'
 
 function onCluster(run: (t: Terminal) => Promise<unknown>, version?: number): () => Promise<string> {
@@ -10,11 +10,13 @@ function onCluster(run: (t: Terminal) => Promise<unknown>, version?: number): ()
     runScript({ name: 'rewind', since: 4, run: async (t) => void (await run(t)) }, () => () => undefined, version)
 }
 
+const good = { d: 'good', 'd/a': 'good', 'd/old/b': 'good', d2: 'good' }
 const damaged = { d: 'bad', 'd/a': 'bad', 'd/new/c': 'bad', d2: 'bad' }
 
 /** Returns the option for the time before the damage. */
-async function damage({ near: { admin } }: Terminal): Promise<string> {
-  await admin.buckets.configure('photos', { versioning: 'Enabled' })
+async function damage({ near: { admin } }: Terminal, history = 'versioning'): Promise<string> {
+  if (history === 'undo') await admin.admin.undo.set({ periodMs: weekMs })
+  else await admin.buckets.configure('photos', { versioning: 'Enabled' })
   for (const key of ['d', 'd/a', 'd/old/b', 'd2']) await admin.put('photos', key, 'good', { tags: { a: 'b' } })
   const atMs = await mark(admin, 'photos')
   for (const key of Object.keys(damaged)) await admin.put('photos', key, 'bad')
@@ -90,6 +92,74 @@ describe('--at', () => {
         d2: 'bad',
       })
     }),
+  )
+
+  it(
+    'reads, reverts and undoes without versioning',
+    onCluster(async (t) => {
+      await t.show('revert photos --at 1s', { code: 4, says: /holdfast bucket undo photos 7d/ })
+      const at = await damage(t, 'undo')
+      expect((await t.show(`ls photos/d/ ${at}`)).match(/d\/.*/g)).to.deep.equal(['d/a', 'd/old/'])
+      expect(await t.show(`get photos/d/old/b - ${at}`)).to.equal('good')
+      await t.show(`revert photos/typo ${at} --yes`, { code: 3, says: /has no objects at/ })
+      await t.show(`revert photos ${at} --into other`, { code: 2, says: /for a removed bucket/ })
+      await t.show('revert photos --at 1d --delete-newer --yes', { code: 4, says: /undo reaches back only to/ })
+      const done = await t.show(`revert photos ${at} --delete-newer --yes`)
+      expect(await contents(t.near.admin, 'photos')).to.deep.equal(good)
+      await t.show(`${printed('to undo this run', done)} --yes`)
+      expect(await contents(t.near.admin, 'photos')).to.deep.equal(damaged)
+    }),
+  )
+
+  it(
+    'reads a removed bucket, brings it back, and continues with the printed command',
+    onCluster(async (t) => {
+      const { admin } = t.near
+      const at = await damage(t, 'undo')
+      for (const key of Object.keys(damaged)) await admin.delete('photos', key)
+      await admin.buckets.delete('photos')
+      expect(await t.show(`ls photos/d/ ${at}`)).to.include('d/old/')
+      expect(await t.show(`get photos/d - ${at}`)).to.equal('good')
+      await t.show(`get -r photos ${t.dir}/out ${at} --include d2`)
+      expect(await readFile(`${t.dir}/out/d2`, 'utf8')).to.equal('good')
+      await t.show(`revert photos/typo ${at} --yes`, { code: 3 })
+      const stale = await t.show(`revert photos ${at}`, { code: 4, says: /settings do not return/ })
+      await admin.buckets.create('photos')
+      await t.show(printed('to do it', stale), { code: 4, says: /--into NAME/ })
+      const plan = await t.show(`revert photos ${at} --into old`, { code: 4 })
+      await t.show(`revert photos/d ${at} --into old --yes`)
+      await t.show(printed('to do it', plan), { says: /1 object restored .*3 unchanged/ })
+      expect([await contents(admin, 'old'), await contents(admin, 'photos')]).to.deep.equal([good, {}])
+    }),
+  )
+
+  it('does not take an object that is overwritten after the listing for that of the time', () => {
+    let overwrite: (() => unknown) | undefined
+    const run = async (t: Terminal): Promise<void> => {
+      const { admin } = t.near
+      await admin.admin.undo.set({ periodMs: weekMs })
+      for (const command of ['get photos/a -', `get -r photos ${t.dir}/out`]) {
+        await admin.put('photos', 'a', 'good')
+        const at = new Date(await mark(admin, 'photos')).toISOString()
+        overwrite = () => admin.put('photos', 'a', 'bad')
+        await t.change(`${command} --at ${at}`, { code: 4, says: /was just overwritten/ })
+      }
+    }
+    return runScript({ name: 'overwritten', since: 6, run }, () => (call) => {
+      if (call !== 'openObject' || overwrite === undefined) return undefined
+      overwrite()
+      overwrite = undefined
+      return 'nothing arrives'
+    })
+  })
+
+  it(
+    'uses only versioning on cluster version 5',
+    onCluster(async (t) => {
+      await t.show('revert photos --at 1s', { code: 4, says: /no versioning.*holdfast upgrade/ })
+      await t.show(`revert photos ${await damage(t)} --delete-newer --yes`)
+      expect(await contents(t.near.admin, 'photos')).to.deep.equal(good)
+    }, 5),
   )
 
   it(

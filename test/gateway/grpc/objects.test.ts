@@ -21,6 +21,7 @@ import type { GatewayAccess } from '../../../src/gateway/access/gateway-access.t
 import { authenticate } from '../../../src/gateway/grpc/caller.ts'
 import { accessKeyHeader, type Credentials, secretKeyHeader } from '../../../src/model/access/security.ts'
 import { objectsMethods } from '../../../src/wire/objects-methods.ts'
+import { keptVersion, refusal } from '../../sdk/rewind/kit.ts'
 import { testAuthority } from '../../support/certificates.ts'
 import { recordingLog } from '../../support/fakes/recording-log.ts'
 import { freePort, until } from '../../support/processes.ts'
@@ -134,6 +135,13 @@ describe('the Objects service', () => {
     )
     expect(usage).to.include({ bytes: 5, receivedBytes: 5 })
     expect(usage.throttled).to.be.above(0)
+  })
+
+  it('takes no id of a version that undo keeps', async () => {
+    const name = await keptVersion(kit.store, await kit.bucket())
+    for (const method of ['Get', 'Stat', 'Delete']) {
+      expect(await refusal(call(method, [{ ...name }], kit.keys.admin)), method).to.match(/INVALID_ARGUMENT/)
+    }
   })
 
   it('refuses the reserved bucket of volumes, even to an administrator', async () => {

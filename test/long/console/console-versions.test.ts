@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises'
 import { expect } from 'chai'
 import { serveConsole } from '../../../src/main/commands/console.ts'
+import { contents, mark, weekMs } from '../../sdk/rewind/kit.ts'
 import { aBrowser, checkPage, openBrowser } from '../../support/browser.ts'
 import { requires } from '../../support/requires.ts'
 import { useGateway } from '../../support/s3/gateway.ts'
@@ -95,6 +96,52 @@ requires(aBrowser).describe('long: versions in the console', () => {
       await press('Create')
       await link('new/').waitFor()
       expect(await keys()).to.deep.equal(['gone/<b>a', 'kept/b', 'new/', 'raced'])
+    } finally {
+      await browser.close()
+      await server.close()
+    }
+  })
+
+  it('rewinds an emptied bucket without versioning, and brings back a removed one', async () => {
+    const [bucket, { store }] = [await kit.bucket(), kit]
+    await store.admin.undo.set({ bucket, periodMs: weekMs })
+    await store.put(bucket, 'a', 'good')
+    const at = new Date(await mark(store, bucket)).toISOString()
+    await store.delete(bucket, 'a')
+    const server = await serveConsole(store, { host: '127.0.0.1', ports: [0] })
+    const { browser, page } = await openBrowser()
+    const press = (name: string) => page.getByRole('button', { name, exact: true }).click()
+    const link = (name: string) => page.getByRole('link', { name, exact: true })
+    const fill = (label: string, text: string) => page.getByLabel(label, { exact: true }).fill(text)
+    const apply = async (): Promise<void> => {
+      await press('Show plan')
+      await page.getByText('Plan: 1 object to restore').waitFor()
+      await press('Rewind')
+      await page.getByText('Finished: 1 object restored').waitFor()
+      await press('Close')
+    }
+    try {
+      await page.goto(server.url)
+      await link('Objects').click()
+      await link(bucket).click()
+      await press(`Rewind ${bucket}`)
+      await fill('Time', at)
+      await apply()
+      expect(await contents(store, bucket)).to.deep.equal({ a: 'good' })
+
+      await store.delete(bucket, 'a')
+      await store.buckets.delete(bucket)
+      await store.buckets.create(bucket)
+      await link('Objects').click()
+      await press(`Bring back ${bucket}`)
+      await fill('Time', at)
+      await press('Show plan')
+      await page.getByText('under another name with “New bucket”').waitFor()
+      await fill('New bucket', 'brought-back')
+      await apply()
+      await link('brought-back').waitFor()
+      await checkPage(page, 'Removed buckets')
+      expect(await contents(store, 'brought-back')).to.deep.equal({ a: 'good' })
     } finally {
       await browser.close()
       await server.close()

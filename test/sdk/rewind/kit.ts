@@ -46,3 +46,20 @@ export async function versions(store: Store, bucket: string): Promise<string[]> 
 export function refusal(work: Promise<unknown>): Promise<string> {
   return work.then(() => 'it succeeded', String)
 }
+
+export const weekMs = 7 * 86_400_000
+
+/** Turns undo on, and deletes an object with the text "secret". */
+export async function keptVersion(
+  store: Store,
+  bucket: string,
+): Promise<Record<'bucket' | 'key' | 'versionId', string>> {
+  await store.admin.undo.set({ bucket, periodMs: weekMs })
+  await store.put(bucket, 'gone', 'secret')
+  const at = await mark(store, bucket)
+  await store.delete(bucket, 'gone')
+  for await (const entry of store.rewind.list(await store.rewind.begin(bucket, { at }))) {
+    if (entry.kind === 'object') return { bucket, key: entry.key, versionId: entry.versionId }
+  }
+  throw new Error('undo has kept nothing')
+}

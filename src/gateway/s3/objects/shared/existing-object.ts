@@ -8,7 +8,9 @@ import { type Context, type Effect, objectResource } from '../../../../core/auth
 import { S3Error } from '../../../../core/s3/errors.ts'
 import { failedCondition, preconditionFailed } from '../../../../core/s3/objects/conditions.ts'
 import { parseCopySource, type VersionName } from '../../../../core/s3/objects/copy-source.ts'
-import { isStoreError, type StoreError } from '../../../../model/errors.ts'
+import { isStoreError, StoreError } from '../../../../model/errors.ts'
+import { quote } from '../../../../model/names.ts'
+import { isKeptId } from '../../../../model/objects/undo.ts'
 import type { ObjectHead } from '../../../../sdk/api/object-types.ts'
 import type { StoredVersion } from '../../../../sdk/api/types.ts'
 import type { Intent, S3Call } from '../../call.ts'
@@ -46,8 +48,15 @@ export function isAbsent(error: unknown): error is StoreError {
   return isStoreError(error) && ['no-key', 'no-version', 'delete-marker'].includes(error.details.reason ?? '')
 }
 
+/** Without security, the cluster would give the gateway what undo keeps. The error is that of any invalid id. */
+function refuseKept(versionId: string | undefined): void {
+  if (versionId === undefined || !isKeptId(versionId)) return
+  throw new StoreError('INVALID_ARGUMENT', `${quote(versionId)} is not a version id: use one from a list of versions`)
+}
+
 /** Does not authorize. */
 export async function headIfPresent(call: Reader, name: VersionName): Promise<ObjectHead | undefined> {
+  refuseKept(name.versionId)
   try {
     return await call.store.head(name.bucket, name.key, { versionId: name.versionId, signal: call.signal })
   } catch (error) {
@@ -69,6 +78,7 @@ export async function authorizeRemoval(call: Reader, name: VersionName, context:
 
 /** True for a delete marker too. A version that does not exist yet may be the current one when it is deleted. */
 async function isOldVersion(call: Reader, { bucket, key, versionId }: VersionName): Promise<boolean> {
+  refuseKept(versionId)
   try {
     await call.store.head(bucket, key, { versionId, signal: call.signal })
   } catch (error) {
@@ -116,6 +126,7 @@ async function failure(call: Reader, lookup: Lookup, error: unknown): Promise<un
 /** Works without the customer key, but checks one that is given. */
 export async function authorizedHead(call: Reader, lookup: Lookup): Promise<ObjectHead> {
   const { bucket, key, versionId, customerKey } = lookup
+  refuseKept(versionId)
   const head = await call.store
     .head(bucket, key, { versionId, customerKey, signal: call.signal })
     .catch(async (error) => {
@@ -137,6 +148,7 @@ export function checkKeyUse({ encryption }: ObjectHead, customerKey: Uint8Array 
 
 export async function authorizedObject(call: Reader, lookup: Lookup, prefetch = false): Promise<StoredVersion> {
   const { bucket, key, versionId, customerKey } = lookup
+  refuseKept(versionId)
   const object = await call.store
     .get(bucket, key, { versionId, customerKey, prefetch, signal: call.signal })
     .catch(async (error) => {

@@ -1,0 +1,35 @@
+/** The removed buckets that undo can bring back. */
+
+import type { VNode } from 'preact'
+import { showBytes, showTime } from '../../cli/format.ts'
+import type { RemovedBuckets } from '../../console/objects/protocol.ts'
+import { useQuery } from '../api.ts'
+import { ErrorNote, Panel, showCount, Table } from '../labels.tsx'
+import { BringBack } from './rewind.tsx'
+
+const head = ['Name', 'Kept versions#', 'Bytes#', 'Created (UTC)', 'Removed (UTC)', 'Actions!']
+
+export function Removed({ version, reload }: { readonly version: number; readonly reload: () => void }): VNode | null {
+  const { value, error } = useQuery<RemovedBuckets>('/api/buckets/removed', version)
+  if (value === undefined) return error === undefined ? null : <ErrorNote error={error} />
+  if (value.total === 0) return null
+  const rows = value.buckets.map(({ name, number, objects, bytes, createdMs, removedMs }) => ({
+    key: String(number),
+    cells: [
+      name,
+      showCount(objects),
+      showBytes(bytes),
+      showTime(createdMs),
+      showTime(removedMs),
+      <BringBack key={number} bucket={name} onClose={reload} />,
+    ],
+  }))
+  return (
+    <div class="below">
+      <Panel title="Removed buckets" note={showCount(value.total)} wide>
+        <Table label="Removed buckets" head={head} rows={rows} />
+        {value.total > rows.length && <p class="note">Showing the {showCount(rows.length)} that were removed last.</p>}
+      </Panel>
+    </div>
+  )
+}

@@ -89,6 +89,7 @@ export class Load {
   readonly series: Series
   readonly #startMs: number
   readonly #kept: Key[] = []
+  readonly #unread: Key[] = []
   readonly #keys = new Map<string, Key>()
   readonly #unsure: Key[] = []
   readonly #lost: string[] = []
@@ -132,17 +133,27 @@ export class Load {
     const { store, bucket, signal, kept = keptDefault } = this.#parts
     await store.buckets.create(bucket, { signal })
     const names = Array.from({ length: kept.count }, (_, at) => `kept/${String(at).padStart(3, '0')}`)
+    await this.#putAll(names, kept.bytes, this.#kept)
+    this.#kept.sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  /** Stores objects that only `verify` reads, so that a scenario may damage them for a while. */
+  addUnread(names: readonly string[], bytes: number): Promise<void> {
+    return this.#putAll(names, bytes, this.#unread)
+  }
+
+  async #putAll(names: readonly string[], bytes: number, stored: Key[]): Promise<void> {
+    const { store, bucket, signal } = this.#parts
     await inParallel(names, async (name) => {
-      const held = { seed: this.#newSeed(), length: kept.bytes }
+      const held = { seed: this.#newSeed(), length: bytes }
       await store.put(bucket, name, contentOf(held.seed, held.length), {
         write: 'all',
         signal,
         timeoutMs: operationTimeoutMs,
       })
-      this.#acknowledged(kept.bytes)
-      this.#kept.push({ name, acceptable: [held] })
+      this.#acknowledged(bytes)
+      stored.push({ name, acceptable: [held] })
     })
-    this.#kept.sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
   start(): void {
@@ -361,7 +372,7 @@ export class Load {
   /** Reads back and checks every key. */
   async verify(): Promise<Verified> {
     const found = { objects: 0, bytes: 0, deleted: 0 }
-    await inParallel([...this.#kept, ...this.#keys.values(), ...this.#unsure], async (key) => {
+    await inParallel([...this.#kept, ...this.#unread, ...this.#keys.values(), ...this.#unsure], async (key) => {
       const finding = await this.#check(key).catch((error: unknown) => {
         return `${key.name} cannot be read: ${this.#failed(error, 'verify').message}`
       })

@@ -370,7 +370,7 @@ class Drill {
  */
 export async function checkDrill(
   { store, client, hands, about, disposable }: DrillWorld,
-  { name, needs, gateways, cluster, selectTargets: aim }: Scenario,
+  { name, needs, gateways, cluster, check, selectTargets: aim }: Scenario,
   { seed = 1 }: DrillRequest,
   signal: AbortSignal,
 ): Promise<Targets> {
@@ -384,6 +384,7 @@ export async function checkDrill(
     const message = `${name} is refused: there is no way to ${missing.join(' or ')} a node of ${about}: omit --live and --compose to run it on a temporary cluster`
     throw new StoreError('CONDITION_FAILED', message)
   }
+  await check?.(store, signal)
   const status = await store.admin.status({ signal })
   const hit = aim(status, seed)
   const danger = disposable ? undefined : unsafeReason(status, hit)

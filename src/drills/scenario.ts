@@ -1,6 +1,7 @@
 /** What the common runner needs to know about a drill. */
 
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
+import type { Store } from '../sdk/api/types.ts'
 import type { LoadShape } from './load.ts'
 import type { Stage } from './stage.ts'
 import type { Targets } from '../model/drills/live.ts'
@@ -25,6 +26,8 @@ export interface Scenario extends ScenarioSummary {
   /** The temporary cluster of a drill that also runs on live ones. */
   readonly shape?: ClusterShape
   readonly load?: LoadShape
+  /** Rejects if the cluster or the key lacks something that the drill needs. It changes nothing. */
+  readonly check?: (store: Store, signal: AbortSignal) => Promise<unknown>
   /** Selects the targets. Throws CONDITION_FAILED if the cluster has none. */
   readonly selectTargets: (status: ClusterStatus, seed: number) => Targets
   readonly play: (stage: Stage, hit: Targets, seed: number) => Promise<void>

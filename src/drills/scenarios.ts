@@ -14,6 +14,7 @@ import type { Targets } from '../model/drills/live.ts'
 import { loseStripeNodes } from './lose-stripe-nodes.ts'
 import type { ScenarioSummary } from './types.ts'
 import { killVolumeGateway } from './volume/summary.ts'
+import { wrongDelete } from './wrong-delete.ts'
 
 const corruptReplicas = 5
 /** If reads have not found all corrupt replicas after this long, the drill runs a deep fsck. */
@@ -312,6 +313,7 @@ export const scenarios: readonly Scenario[] = [
     selectTargets: allNodes,
     play: cutPower,
   },
+  wrongDelete,
   loseStripeNodes,
   loseMetadata,
 ]

@@ -118,6 +118,11 @@ export class Stage {
     this.#parts.record.pointOnce(name, sinceT0Ms, what)
   }
 
+  /** Records a point now, for a failure that no status shows. */
+  reach(name: TimelineName, what: string): void {
+    this.#parts.record.point(name, what)
+  }
+
   /** Records T0. */
   #fail(what: string, atMs?: number): void {
     this.#parts.record.point('T0', what, atMs)

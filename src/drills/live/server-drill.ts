@@ -14,7 +14,7 @@ import { type LiveRun, runInSession } from './session.ts'
 
 export interface ServerPlan {
   readonly scenario: Scenario
-  /** The nodes that it would hit, in words. */
+  /** The nodes that it would hit, in words. Empty if there are none. */
   readonly targets: string
 }
 
@@ -23,20 +23,24 @@ function refuse(why: string): never {
 }
 
 async function plan(
-  { admin }: Store,
+  store: Store,
   { scenario: name, seed = 1 }: DrillRequest,
   signal: AbortSignal,
 ): Promise<ServerPlan> {
+  const { admin } = store
   const { unavailable, running } = await admin.drills.status({ signal })
-  if (unavailable !== null) refuse(unavailable)
   const scenario = serverScenarios.find((one) => one.name === name)
+  const hitsNodes = scenario?.needs.length !== 0
+  if (unavailable !== null && hitsNodes) refuse(unavailable)
   if (scenario === undefined)
     refuse(`it does not run on live servers: "holdfast drill ${name}" uses a temporary cluster`)
   if (running !== null) refuse(anotherDrill(running.scenario))
+  await scenario.check?.(store, signal)
   const status = await admin.status({ signal })
   const hit = scenario.selectTargets(status, seed)
   const danger = unsafeReason(status, hit)
   if (danger !== undefined) refuse(danger)
+  if (!hitsNodes) return { scenario, targets: '' }
   const ids = [...new Set([...hit.storage, ...hit.meta])]
   for (const targets of hit.oneByOne === true ? ids.map((id) => targetsNamed(hit, [id])) : [hit])
     await admin.drills.check(targets, { signal })

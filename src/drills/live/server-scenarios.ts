@@ -46,6 +46,7 @@ const changes: Readonly<Record<string, Change>> = {
   'lose-machine-silently': wholeMachine,
   'lose-zone': () => ({}),
   'rolling-restart': () => ({}),
+  'wrong-delete': () => ({}),
 }
 
 export const serverScenarios: readonly Scenario[] = scenarios.flatMap((usual) => {

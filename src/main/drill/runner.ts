@@ -248,7 +248,8 @@ async function openLive(flags: LiveFlags): Promise<readonly [LiveCluster | undef
   }
 }
 
-function unconfirmed({ name }: Scenario, targets: string): StoreError {
+function unconfirmed({ name, needs }: Scenario, nodes: string): StoreError {
+  const targets = needs.length === 0 ? 'only its own bucket' : nodes
   return new StoreError('CONDITION_FAILED', `nothing was done: ${name} would hit ${targets}: add --yes to run it`)
 }
 

@@ -30,12 +30,15 @@ function Start({ scenario, onChange }: { readonly scenario: ScenarioSummary; rea
       `/api/drill/live/targets?scenario=${scenario.name}&seed=${seed}`,
     )
     return {
-      children: (
-        <p>
-          The drill will take down {targets}. Your clients may pause, and those of a gateway that is hit must use
-          another one. This page stays available.
-        </p>
-      ),
+      children:
+        targets === '' ? (
+          <p>The drill changes only its own bucket, and takes no node down.</p>
+        ) : (
+          <p>
+            The drill will take down {targets}. Your clients may pause, and those of a gateway that is hit must use
+            another one. This page stays available.
+          </p>
+        ),
       submit: 'Run the drill',
       danger: true,
       run: async () => void (await postJson('/api/drill/live', { scenario: scenario.name, seed })),

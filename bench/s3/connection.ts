@@ -1,5 +1,5 @@
 /**
- * One keep-alive connection for puts and gets. It shares the cores with the servers, so it writes HTTP itself and reads
+ * One keep-alive connection for puts, gets and deletes. It shares the cores with the servers, so it writes HTTP itself and reads
  * into a shared buffer. It checks the status and length of every answer, and every byte of every get.
  */
 
@@ -79,6 +79,10 @@ export class Connection {
     )
   }
 
+  delete(target: string): Promise<string> {
+    return this.#request('DELETE', target, '', nothing)
+  }
+
   close(): void {
     this.#fail('the client closed the connection')
   }
@@ -109,8 +113,9 @@ export class Connection {
       body = piece.subarray(end + 4 - exchange.head.length)
       exchange.head = text.slice(0, end)
       exchange.received = 0
-      const length = Number(/\r\ncontent-length: *(\d+)/i.exec(exchange.head)?.[1])
-      if (!text.startsWith('HTTP/1.1 200') && !text.startsWith('HTTP/1.1 206'))
+      const isDeleted = text.startsWith('HTTP/1.1 204') && exchange.what.startsWith('DELETE')
+      const length = isDeleted ? 0 : Number(/\r\ncontent-length: *(\d+)/i.exec(exchange.head)?.[1])
+      if (!isDeleted && !text.startsWith('HTTP/1.1 200') && !text.startsWith('HTTP/1.1 206'))
         return this.#fail(`the answer is ${text}`)
       if (length !== exchange.expected.bytes) return this.#fail(`the length is wrong: ${exchange.head}`)
     }

@@ -155,6 +155,7 @@ export class Objects {
         md5,
         digests,
         sourceIp,
+        signer: options.signer,
       }
       return await this.#commitOne({ put }, call)
     })

@@ -21,7 +21,7 @@ import {
   checkObjectName,
   checkText,
   checkWholeNumber,
-  wireSourceIp,
+  wireClient,
 } from './call/validate.ts'
 import { listMs, type ObjectDeps } from './objects.ts'
 
@@ -134,7 +134,7 @@ async function remove(
   { upload: { env, meta } }: ObjectDeps,
   bucket: string,
   targets: readonly RemoveTarget[],
-  { owner, bypassGovernance, sourceIp }: RemoveOptions,
+  { owner, bypassGovernance, sourceIp, signer }: RemoveOptions,
   call: Call,
 ): Promise<(Removed | StoreError)[]> {
   const { removeTargetsMax } = attributeLimits
@@ -149,7 +149,7 @@ async function remove(
     targets: checked.flatMap((target) => (target instanceof StoreError ? [] : [target])),
     bypassGovernance: bypassGovernance === true,
     ...(owner && { owner }),
-    ...wireSourceIp({ sourceIp }),
+    ...wireClient({ sourceIp, signer }),
   }
   const outcomes = request.targets.length === 0 ? [] : (await meta.call('removeObjects', request, call)).outcomes
   let sent = 0

@@ -34,13 +34,17 @@ function find(alerts: readonly Alert[], wanted: Alert): Alert | undefined {
   return alerts.find((alert) => keyOf(alert) === keyOf(wanted))
 }
 
+function isEvent(alert: Alert): boolean {
+  return timingOf(alert)?.isEvent === true
+}
+
 /** Undefined if there is nothing to tell. `ageMs` is the time since the last delivery. */
 export function newsOf(record: DeliveryRecord, assessment: Assessment, ageMs: number): News | undefined {
   const isNew = (alert: Alert): boolean => {
     const known = find(record.open, alert)
     return known === undefined ? record.open.length < 2 * syncLimits.conditionsMax : rankOf(alert) > rankOf(known)
   }
-  const hasEnded = (alert: Alert): boolean => assessment.resolved.has(keyOf(alert))
+  const hasEnded = (alert: Alert): boolean => !isEvent(alert) && assessment.resolved.has(keyOf(alert))
   const resolved = [...record.open, ...record.missed]
     .filter(hasEnded)
     .map((alert) => ({ ...alert, endedMs: assessment.resolved.get(keyOf(alert)) }))
@@ -48,6 +52,7 @@ export function newsOf(record: DeliveryRecord, assessment: Assessment, ageMs: nu
   const weightOf = (alert: Alert): number =>
     8 * Number(isNew(alert)) + 4 * Number(timingOf(alert)?.role === 'cause') + rankOf(alert)
   const firing = [...assessment.due, ...(hasNew ? assessment.pending : [])]
+    .filter((alert) => !isEvent(alert) || isNew(alert))
     .map((alert) => ({ ...alert, sinceMs: (find(record.open, alert) ?? alert).sinceMs }))
     .sort((a, b) => weightOf(b) - weightOf(a))
   const news = { firing, resolved, effects: assessment.effects }
@@ -74,19 +79,24 @@ export function afterDelivery(record: DeliveryRecord, news: News, machine: strin
     const known = find(record.open, alert)
     return known !== undefined && rankOf(known) > rankOf(alert) ? known : shortened(alert)
   })
+  const open = [...without(record.open, told), ...firing]
+  // No message ends an event, so it stays until newer ones have taken its place in the status.
+  const outdated = open.filter(isEvent).slice(0, -2 * syncLimits.subjectsMax)
   return {
     ...emptyRecord(record.target),
     deliveries: record.deliveries + 1,
     machine,
     deliveredMs: wallMs,
-    open: [...without(record.open, told), ...firing],
+    open: without(open, outdated),
     missed: without(record.missed, told),
     ...(news.reason === 'removed' && { knowsRemoval: true }),
   }
 }
 
 export function afterFailure(record: DeliveryRecord, news: News, machine: string, error: string): DeliveryRecord {
-  const added = without(news.firing, [...record.open, ...record.missed]).map(shortened)
+  const added = without(news.firing, [...record.open, ...record.missed])
+    .filter((alert) => !isEvent(alert))
+    .map(shortened)
   const missed = [...record.missed, ...added].slice(0, syncLimits.subjectsMax)
   return { ...record, failures: record.failures + 1, machine, error, missed }
 }

@@ -38,7 +38,7 @@ export interface ObjectsParts {
   readonly silenceMs?: number | undefined
 }
 
-type Call = Reader & Pick<S3Call, 'user' | 'bucket' | 'sourceIp'> & { readonly progress: CallProgress }
+type Call = Reader & Pick<S3Call, 'user' | 'bucket' | 'sourceIp' | 'signer'> & { readonly progress: CallProgress }
 type Info = holdfast.v1.ObjectInfo.$Properties
 type PutStream = CallStream<Info, holdfast.v1.PutObjectRequest>
 type GetStream = CallStream<holdfast.v1.GetObjectReply.$Properties, holdfast.v1.GetObjectRequest>
@@ -76,6 +76,7 @@ function servingOf(
         ...access.authorizer({ signer, ...facts, ...connection }),
         store,
         sourceIp: connection.sourceIp,
+        signer: signer && { accessKeyId: signer.accessKeyId, user: signer.user.name },
         signal: context.signal,
         progress,
       })
@@ -140,6 +141,7 @@ async function put(serve: Serve, stream: PutStream, first: holdfast.v1.PutObject
       owner: config.ownership === 'BucketOwnerEnforced' ? owner : call.user,
       writer: call.user?.number,
       sourceIp: call.sourceIp,
+      signer: call.signer,
       signal: call.signal,
     })
   })
@@ -186,6 +188,7 @@ function remove(serve: Serve, name: holdfast.v1.ObjectName): Promise<holdfast.v1
     const [outcome] = await call.store.remove(name.bucket, [target], {
       owner: call.user,
       sourceIp: call.sourceIp,
+      signer: call.signer,
       signal: call.signal,
     })
     if (isStoreError(outcome)) throw outcome

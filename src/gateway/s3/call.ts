@@ -109,6 +109,8 @@ export interface S3Call extends Authorizer {
   readonly signal: AbortSignal
   /** The value of `aws:SourceIp`. */
   readonly sourceIp: string
+  /** Undefined for an anonymous request. */
+  readonly signer?: { readonly accessKeyId: string; readonly user: string } | undefined
   /** Has the gateway's rights, not the caller's: authorize first. */
   readonly store: Store
   /** The region that the gateway reports. Requests may be signed for any. */

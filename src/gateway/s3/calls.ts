@@ -199,6 +199,7 @@ export class Calls {
       isVirtualHost: head.isVirtualHost,
       isTls,
       sourceIp,
+      signer: caller && { accessKeyId: caller.key.accessKeyId, user: caller.key.user.name },
       isLoopback: isLoopbackIp(sourceIp),
       nowMs,
       payload,

@@ -9,6 +9,8 @@ export interface AlertTiming {
   readonly role?: 'cause' | 'effect'
   /** Default: a day. */
   readonly repeatMs?: number
+  /** It is told once. Its end is no news, because a finding that expires has not been resolved. */
+  readonly isEvent?: boolean
 }
 
 /** A text is the reason why the code causes no alert. */
@@ -47,6 +49,9 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   GATEWAY_DOWN: urgent,
   ADDRESS_NO_HOLDER: urgent,
   ADDRESS_SEVERAL_HOLDERS: urgent,
+
+  // The delay joins the buckets of one mistake in one message. No drill explains it, so it is not `urgent`.
+  MASS_DELETE: { delayMs: 15_000, isEvent: true },
 
   ALERT_FAILING: after(5 * minute),
   TASK_STOPPED: after(minute),

@@ -73,7 +73,7 @@ export interface UpdateOptions extends VersionOptions {
 
 export interface RemoveTarget {
   readonly key: string
-  /** Removes this version or delete marker permanently. Without it, a versioned bucket gets a delete marker. */
+  /** Removes this version or delete marker. Without it, a versioned bucket gets a delete marker. */
   readonly versionId?: string | undefined
   /** Conditions on the version. `ifMatch` takes an S3 ETag or `*`, and the time is compared in whole seconds. */
   readonly ifMatch?: string | undefined
@@ -92,6 +92,8 @@ export interface Removed {
 export interface RemoveOptions extends CallLimits {
   /** As in `PutOptions`. */
   readonly sourceIp?: string | undefined
+  /** As in `PutOptions`. */
+  readonly signer?: { readonly accessKeyId: string; readonly user: string } | undefined
   readonly bypassGovernance?: boolean | undefined
   /** The owner of new delete markers, as in `ObjectAttributes`. */
   readonly owner?: Owner | undefined

@@ -57,6 +57,8 @@ export interface Conditions {
 export interface PutOptions extends CallLimits, Conditions {
   /** For a gateway: its client's IP address, which the change feed records. Ignored in a call with an access key. */
   readonly sourceIp?: string | undefined
+  /** For a gateway: its client's key, which the alert about a mass delete names. Ignored like `sourceIp`. */
+  readonly signer?: { readonly accessKeyId: string; readonly user: string } | undefined
   /** Replicas of each chunk, 1 to 8. Default 3. */
   readonly replicas?: number | undefined
   /** Write concern: how many replicas must be durable before the put resolves. Default `quorum`. */

@@ -77,7 +77,7 @@ export interface CopySource {
 /** What is given replaces the source's value. The ACL, owner, retention and legal hold are never inherited. */
 export interface CopyOptions
   extends CallLimits,
-    Pick<PutOptions, 'sourceIp'>,
+    Pick<PutOptions, 'sourceIp' | 'signer'>,
     Conditions,
     AttributeOptions,
     Pick<PutOptions, 'contentType' | 'metadata'> {}

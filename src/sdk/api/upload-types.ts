@@ -67,6 +67,8 @@ export interface PartsPage<Part = PartEntry> {
 export interface CompleteOptions extends CallLimits, Conditions {
   /** As in `PutOptions`. */
   readonly sourceIp?: string | undefined
+  /** As in `PutOptions`. */
+  readonly signer?: { readonly accessKeyId: string; readonly user: string } | undefined
   /** Computes the object's digests from the chosen parts. If it throws, nothing changes. */
   readonly digests?: ((parts: readonly PartEntry[], upload: UploadEntry) => Digests | Promise<Digests>) | undefined
   /** The smallest size of every part but the last. */

@@ -52,21 +52,29 @@ export type PutOperation = Extract<CommitOperation, { put: unknown }> & {
   readonly [importFields]?: ImportFields
 }
 
-/** To be spread into a request. */
-export function wireSourceIp({ sourceIp }: Pick<PutOptions, 'sourceIp'>): { sourceIp: string } | undefined {
-  if (sourceIp === undefined) return undefined
+type ClientField = 'sourceIp' | 'signer'
+
+/** What a gateway says about its client, to be spread into a request. */
+export function wireClient(
+  client: Pick<PutOptions, ClientField>,
+): Pick<holdfast.v1.PutObject.$Properties, ClientField> | undefined {
+  if (client.sourceIp === undefined && !client.signer) return undefined
+  const { sourceIp = '', signer } = client
   checkText(sourceIp, 'sourceIp')
-  return { sourceIp }
+  if (!signer) return { sourceIp }
+  checkText(signer.accessKeyId, 'signer.accessKeyId')
+  checkText(signer.user, 'signer.user')
+  return { sourceIp, signer }
 }
 
 /** The field that makes a put a part, an import or a write for a gateway's client, to be spread into it. */
 export function wirePurpose(
   operation: PutOperation,
-): Pick<holdfast.v1.PutObject.$Properties, 'part' | 'imported' | 'sourceIp'> | undefined {
+): Pick<holdfast.v1.PutObject.$Properties, 'part' | 'imported' | ClientField> | undefined {
   const part = operation[partFields]
   if (part !== undefined) return { part: { uploadId: part.uploadId, number: part.number } }
   const imported = operation[importFields]?.imported
-  return imported ? { imported } : wireSourceIp(operation.put)
+  return imported ? { imported } : wireClient(operation.put)
 }
 
 export type CopyOperation = Extract<CommitOperation, { copy: unknown }> & {
@@ -176,7 +184,7 @@ function checkPut(put: Extract<CommitOperation, { put: unknown }>['put']): void 
   checkAttributes(put)
   checkedWrite(put)
   checkDigestOptions(put)
-  wireSourceIp(put)
+  wireClient(put)
   if (put.size !== undefined && !(Number.isSafeInteger(put.size) && put.size >= 0)) {
     refuse(`size ${String(put.size)} is not a number of bytes`)
   }

@@ -12,7 +12,7 @@ import { checksumOf, factsOf } from '../attributes/from-wire.ts'
 import { present } from '../call/required-fields.ts'
 import { checkRecord } from '../call/shapes.ts'
 import type { Call } from '../call/trace.ts'
-import { checkText, checkWholeNumber, conditionOf, wireSourceIp } from '../call/validate.ts'
+import { checkText, checkWholeNumber, conditionOf, wireClient } from '../call/validate.ts'
 import { dataKeyOf } from '../encryption/keys.ts'
 import { objectOf } from '../entries.ts'
 import type { UploadDeps } from '../write/upload.ts'
@@ -105,6 +105,6 @@ export async function complete(
     ...(checksum && { [checksumField(checksum)]: checksum }),
     ...condition,
   }
-  const entry = await deps.meta.call('completeUpload', { ...request, ...wireSourceIp(options) }, call)
+  const entry = await deps.meta.call('completeUpload', { ...request, ...wireClient(options) }, call)
   return { ...objectOf(entry, upload.bucket), ...factsOf(entry), checksum: checksumOf(entry.attributes) }
 }

@@ -43,6 +43,15 @@ function watcher(muted = '') {
 describe('alerts', () => {
   const disk = condition('DISK_FAILED', { machine: 'b' })
 
+  it('tell each event once, and never that it is resolved', () => {
+    const show = watcher()
+    const event = (subject: number) => condition('MASS_DELETE', { subject: String(subject), severity: 'notice' })
+    expect([show(90_000, event(0)), show(600), show(60, event(0))]).to.eql([['firing'], [], []])
+    // More than a delivery record holds.
+    for (let at = 1; at < 140; at++) expect(show(60, event(at - 1), event(at))).to.eql(['firing'])
+    expect([show(60, disk), show(600)]).to.eql([['firing'], ['resolved']])
+  })
+
   it('wait for their delay, repeat daily, and end after 5 quiet minutes', () => {
     const show = watcher()
     expect([show(30, disk), show(10, disk), show(86_390, disk), show(10, disk)]).to.eql([

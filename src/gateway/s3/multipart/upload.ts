@@ -63,6 +63,7 @@ export async function completeMultipartUpload(call: S3Call): Promise<S3Response>
     partBytesMin,
     customerKey,
     sourceIp: call.sourceIp,
+    signer: call.signer,
     signal: call.signal,
     digests: (parts, upload) => {
       // S3 asks for the key only in this case, and older clients never send it.

@@ -102,7 +102,13 @@ export async function copyObject(call: S3Call): Promise<S3Response> {
     const { head } = object
     const attributes = await authorizeCopy(call, source, head)
     refuseNoChange(call, source, attributes)
-    const options = { ...attributes, ...(await writeConditions(call)), sourceIp: call.sourceIp, signal: call.signal }
+    const options = {
+      ...attributes,
+      ...(await writeConditions(call)),
+      sourceIp: call.sourceIp,
+      signer: call.signer,
+      signal: call.signal,
+    }
     const needsChecksum =
       algorithm !== undefined && (algorithm !== head.checksum?.algorithm || head.checksum.type !== 'FULL_OBJECT')
     const copied = needsChecksum

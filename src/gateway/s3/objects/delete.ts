@@ -44,7 +44,13 @@ export async function removeAll(
   for (const bypassGovernance of [false, true]) {
     const group = targets.filter((_, at) => bypasses[at] === bypassGovernance)
     if (group.length === 0) continue
-    const options = { bypassGovernance, owner: call.user, sourceIp: call.sourceIp, signal: call.signal }
+    const options = {
+      bypassGovernance,
+      owner: call.user,
+      sourceIp: call.sourceIp,
+      signer: call.signer,
+      signal: call.signal,
+    }
     const results = await call.store.remove(call.bucketName, group, options)
     for (const [at, target] of group.entries()) outcomes.set(target, results[at])
   }
@@ -64,6 +70,7 @@ export async function deleteObject(call: S3Call): Promise<S3Response> {
     bypassGovernance: await authorizeDelete(call, target),
     owner: call.user,
     sourceIp: call.sourceIp,
+    signer: call.signer,
     signal: call.signal,
   }
   const [outcome] = await call.store.remove(call.bucketName, [target], options)

@@ -17,6 +17,7 @@ export async function putObject(call: S3Call): Promise<S3Response> {
   const options: PutOptions & AttributeOptions & DigestOptions = {
     size: payload.size,
     sourceIp: call.sourceIp,
+    signer: call.signer,
     signal: call.signal,
     digests: async () => {
       // The client decides how long its body takes, and the name may belong to another user's bucket by now.

@@ -45,6 +45,25 @@ describe('an import', () => {
     ])
   })
 
+  it('counts towards a mass delete by replication, unless it is older than the bucket or the current version', () => {
+    for (let version = site.world.cluster().version + 1; version <= 6; version++)
+      site.world.ok({ kind: 'raiseVersion', version })
+    site.world.ok({ kind: 'setUndo', bucket, periodMs: 3_600_000 })
+    const recent = { modifiedMs: site.world.applied().timeMs }
+    const versions = [
+      remote(10, 1),
+      remote(20, 2),
+      remote(40, 4, recent),
+      remote(30, 3, recent),
+      remote(50, marker, recent),
+    ]
+    const counted = versions.map((version) => {
+      site.import(version)
+      return site.world.effects.flatMap((one) => (one.kind === 'displaced' ? [one.by, one.isDeleted] : []))
+    })
+    expect(counted).to.eql([[], [], ['replication', false], [], ['replication', true]])
+  })
+
   it('does not bring back a key that has a newer delete marker', () => {
     site.import(remote(40, marker))
     site.import(remote(30, 3))

@@ -38,7 +38,7 @@ export const repair: readonly Mutant[] = [
     'rule 25: a stripe that no move makes safe stays sealed',
     'meta/control/erasure/unsealing.js',
     spreadTest('stripes'),
-    [' || this.#cannotBeSafe(stripe)', ''],
+    ['isUnsealing || this.#cannotBeSafe(stripe)', 'isUnsealing'],
   ),
   mutant('rule 28: setting the defaults lowers the replica limit', 'core/meta/defaults/execute.js', growthTest, [
     'lowersReplicas ? Math.min',

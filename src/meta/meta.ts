@@ -45,6 +45,7 @@ import { UsageSamples } from './usage/samples.ts'
 import { ArchiveChanges } from './jobs/archives/changes.ts'
 import { KeyRotation } from './keys/rotation.ts'
 import { logFaults } from '../model/members/log-faults.ts'
+import { stillRead } from './undo/downloads.ts'
 
 /** How long a stop waits for calls in flight. */
 const drainMs = 2_000
@@ -183,7 +184,9 @@ class Node implements MetaNode {
   bind(server: NetServer): void {
     const deps = { env: this.#env, machine: this.#machine, replicator: this.#replicator, control: this.#control }
     const { clock, security } = this.#env
-    const guard = security && new Guard({ clock, security, machine: this.#machine, replicator: this.#replicator })
+    const guard =
+      security &&
+      new Guard({ clock, security, machine: this.#machine, replicator: this.#replicator, isStillRead: stillRead(deps) })
     this.#guard = guard
     const alerts = new AlertExchange(deps)
     const capabilities = capabilityHooks(this.#env, this.#machine)

@@ -9,6 +9,7 @@ const limitWords: Readonly<Record<UndoLimit, string>> = {
   start: 'when it began',
   period: 'the full period',
   space: 'limited by space',
+  erase: 'limited by an erase',
   metadata: 'limited by the room for metadata',
 }
 

@@ -18,7 +18,7 @@ export interface FilesystemUse {
 }
 
 export interface UndoDebt {
-  /** Negative after a large object has paid for more than was written. */
+  /** Negative if more was freed here for the sake of another filesystem. */
   readonly bytes: number
   /** Up to this many stored bytes, a write only takes the place of freed data, as after a merge of a volume. */
   readonly storedBytesMax: number
@@ -37,5 +37,5 @@ export function debtAfter(before: UndoDebt | undefined, use: FilesystemUse, writ
   if (before === undefined || !isFilled(use) || excessBytes <= 0) return { bytes: 0, storedBytesMax: use.storedBytes }
   if (!use.isShort && use.storedBytes <= before.storedBytesMax) return { ...before, bytes: 0 }
   // Twice as much brings the room back, so that writers need not wait for each chunk.
-  return { ...before, bytes: Math.min(excessBytes, before.bytes + (use.isShort ? 2 : 1) * writtenBytes) }
+  return { ...before, bytes: Math.min(use.undoBytes, before.bytes + (use.isShort ? 2 : 1) * writtenBytes) }
 }

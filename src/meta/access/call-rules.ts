@@ -112,7 +112,7 @@ function withReadableManifests(
     boundedCount(request[field], field, 0, downloadClaimLimits.batchMax)
     return request[field].flatMap((handle) => {
       const opened = scope.openedBy(handle)
-      if (opened === undefined) return []
+      if (opened === undefined || (field === 'keep' && scope.isGone(opened))) return []
       const { id, bucket, key, versionId } = opened
       const read = readNeed(bucket, key, versionId)
       // The ACL and the tags are deleted with their object. A claim gives no access, so the handle is enough then.

@@ -14,6 +14,7 @@ import { hexId } from '../../wire/checks.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { type HandlePoints, ManifestHandles, type OpenedManifest, parseHandle } from './manifest-handles.ts'
 import type { Rights } from './rights.ts'
+import { isKeptId } from '../../model/objects/undo.ts'
 
 const idBytes = 16
 /** A list whose cursor is dropped continues from the current state, as after a change of leader. */
@@ -26,15 +27,24 @@ interface Listing {
   readonly prefix: string
 }
 
+/** True if the data of a deleted object would still be readable without undo. */
+export type IsStillRead = (manifest: string, deletedMs: number) => boolean
+
 /** What the scopes of all callers on one node share. */
 export class Scopes {
   readonly crypto: NodeSecurity['crypto']
   readonly points: Pick<MetaPoints, 'manifest' | 'records'>
   readonly handles: ManifestHandles
+  readonly isStillRead: IsStillRead | undefined
   /** The least recently used first. */
   readonly cursors: Set<string> = new Set<string>()
 
-  constructor(security: NodeSecurity, points: Pick<MetaPoints, 'manifest' | 'records'> & HandlePoints) {
+  constructor(
+    security: NodeSecurity,
+    points: Pick<MetaPoints, 'manifest' | 'records'> & HandlePoints,
+    isStillRead?: IsStillRead,
+  ) {
+    this.isStillRead = isStillRead
     this.crypto = security.crypto
     this.points = points
     this.handles = new ManifestHandles(security, points)
@@ -78,12 +88,22 @@ export class CallerScope {
     return signed ?? (handles.outlivesItsKey(opened) ? opened : undefined)
   }
 
+  /** A handle never expires, so one from before the delete must not reach what only undo keeps (undo rule 5). */
+  isGone({ id, versionId }: OpenedManifest): boolean {
+    const { points, isStillRead } = this.#shared
+    const manifest = points.manifest(id)
+    return manifest?.state === 'kept' && !isKeptId(versionId) && isStillRead?.(id, manifest.trashedMs) !== true
+  }
+
   /** The manifest that a handle stands for, or else the caller's upload with this commit id. */
   manifestOf(given: string): string {
     const opened = parseHandle(given)
     if (opened === undefined) return this.id(given, 'manifest')
-    if (this.openedBy(given) !== undefined) return opened.id
-    throw new StoreError('PERMISSION_DENIED', 'the manifest id was not issued for this object: open the object again')
+    if (this.openedBy(given) === undefined) {
+      throw new StoreError('PERMISSION_DENIED', 'the manifest id was not issued for this object: open the object again')
+    }
+    if (this.isGone(opened)) throw new StoreError('CHANGED', 'the object was replaced or removed: open it again')
+    return opened.id
   }
 
   /** Throws CHANGED unless the upload is still staging. After its commit, reading it needs `s3:GetObject`. */

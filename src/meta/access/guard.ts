@@ -30,7 +30,7 @@ import { AnonymousCallers } from './anonymous-callers.ts'
 import { Authenticator, type Identified, missingCredentials } from './authenticate.ts'
 import { type AuditedCall, isAdmin, recordCall } from './call-audit.ts'
 import type { CallRule } from './call-rules.ts'
-import { CallerScope, Scopes } from './caller-scope.ts'
+import { CallerScope, type IsStillRead, Scopes } from './caller-scope.ts'
 import { Freshness } from './freshness.ts'
 import { anonymous, ownerOf, type Principal } from './principal.ts'
 import { asGateway, denial, type Need, onCluster, type Rights, type SharedRights } from './rights.ts'
@@ -49,6 +49,7 @@ export interface GuardDeps {
   readonly security: NodeSecurity
   readonly machine: Pick<MetaMachine, 'points' | 'queries' | 'cluster' | 'peek'>
   readonly replicator: Pick<Replicator, 'barrier' | 'status'>
+  readonly isStillRead?: IsStillRead
 }
 
 /** One request, with its row of the call table. */
@@ -77,7 +78,7 @@ export class Guard {
   constructor(deps: GuardDeps) {
     this.deps = deps
     this.freshness = new Freshness(deps.clock, () => deps.replicator.barrier())
-    this.scopes = new Scopes(deps.security, deps.machine.points)
+    this.scopes = new Scopes(deps.security, deps.machine.points, deps.isStillRead)
     this.shared = sharedRightsOf(deps.machine.points)
   }
 

@@ -8,7 +8,7 @@ const hourMs = 3_600_000
 export const undoPeriods = { minMs: hourMs, defaultMs: 7 * 24 * hourMs, maxMs: 90 * 24 * hourMs } as const
 
 /** Why undo reaches no further back. `start`: it was turned on then, or the cluster was restored to that time. */
-export const undoLimits = ['start', 'period', 'space', 'metadata'] as const
+export const undoLimits = ['start', 'period', 'space', 'metadata', 'erase'] as const
 export type UndoLimit = (typeof undoLimits)[number]
 
 /** 0 turns undo off. */

@@ -112,6 +112,14 @@ describe('meta guard: isolation of users', () => {
       expect((await ann.refused('manifestPage', { manifest })).code).to.equal(denied)
     })
 
+    it('serves no page that only undo keeps to a handle from before the delete (undo rule 5)', async () => {
+      await kit.meta.log.command({ kind: 'raiseVersion', version: 6 })
+      await kit.meta.log.command({ kind: 'setUndo', bucket: '', periodMs: 3_600_000 })
+      const { manifest } = await ann.call('openObject', secret)
+      await ann.put('secrets', 'plan')
+      expect((await ann.refused('manifestPage', { manifest })).code).to.equal('CHANGED')
+    })
+
     it("neither shows nor commits another's upload (security rule 2)", async () => {
       const [commitId, lease] = [kit.nextId(), await ann.lease()]
       await ann.call('stagePage', pageOf(commitId, lease))

@@ -4,9 +4,11 @@ import { expect } from 'chai'
 import { mark, rewind, weekMs } from '../../sdk/rewind/kit.ts'
 import { content } from '../../support/content.ts'
 import { body, SmallDisks } from './space/kit.ts'
+import { codeOf } from '../../support/outcomes.ts'
+import { begin } from './claims/kit.ts'
 
-async function start(rooms: readonly number[], metas = 1) {
-  const site = await new SmallDisks({}, metas).start(rooms)
+async function start(rooms: readonly number[], metas = 1, mode: 'off' | 'required' = 'off') {
+  const site = await new SmallDisks({}, metas, mode).start(rooms)
   const { cluster, store } = site
   await cluster.run(store.admin.undo.set({ periodMs: weekMs }))
   return {
@@ -59,15 +61,65 @@ describe('undo on the leader', () => {
     expect((await status()).undo?.objects).to.be.within(1, 20)
   })
 
+  it('gives up no large object for a small write', async () => {
+    const { site, cluster, status } = await start([100, 100, 100])
+    await site.put('dump', content(2, 20 * body.length))
+    await site.remove(['dump'])
+    const keptAfter = async (writes: number) => {
+      for (let i = 0; i < writes; i++) await site.put(`${writes}-${i}`).then(() => cluster.pass(1000))
+      return (await status()).undo?.objects
+    }
+    expect([await keptAfter(5), await keptAfter(25)]).to.deep.equal([1, 0])
+  })
+
+  it('restores plain objects on full disks although the bucket has default encryption by now', async () => {
+    const { site, cluster, store, now, revert } = await start([16, 16, 16], 1, 'required')
+    const keys = await site.fill()
+    await cluster.run(store.buckets.configure('photos', { encryption: 'cluster' }))
+    const at = await now()
+    await site.remove(keys)
+    expect(await revert(at)).to.deep.equal(keys.map(() => 'restore'))
+  })
+
+  it('deletes no key as newer whose past was erased', async () => {
+    const { site, cluster, store, now } = await start([500, 500, 500])
+    await site.put('k')
+    const at = await now()
+    await site.put('k')
+    await cluster.run(store.admin.undo.erase('photos', { prefix: '', deletedOnly: true }))
+    expect(await cluster.run(rewind(store, 'photos', at, { deleteNewer: true }))).to.deep.equal({ k: 'unknown' })
+  })
+
+  it('accepts a drain to disks that only kept data fills', async () => {
+    const { site, cluster, store, status } = await start([16, 16, 16, 16])
+    await site.remove((await site.fill()).slice(4))
+    await cluster.pass(5000)
+    await cluster.run(store.admin.nodes.drain('s3'))
+    await cluster.pass(10_000)
+    expect((await status()).undo?.limitedBy).to.equal('space')
+  })
+
+  it('lets a download of a deleted object go on past the grace period', async () => {
+    const { cluster, store } = await new SmallDisks({ gcGraceMs: 1000 }, 3, 'required').start([500, 500, 500])
+    await cluster.run(store.admin.undo.set({ periodMs: weekMs }))
+    const bytes = content(3, 600)
+    const upload = await cluster.run(store.uploads.create('photos', 'k'))
+    const parts = [...bytes].map((byte, i) => store.uploads.putPart(upload, i + 1, Uint8Array.of(byte)))
+    await cluster.run(Promise.all(parts).then((all) => store.uploads.complete(upload, all)))
+    const finish = await cluster.run(store.get('photos', 'k').then((object) => begin(object.stream())))
+    await cluster.run(store.delete('photos', 'k'))
+    await cluster.pass(10_000)
+    expect(await cluster.run(codeOf(finish(bytes)))).to.equal('none')
+  })
+
   it('gives repair its space', async () => {
     const { site, cluster, status } = await start([24, 24, 24, 24])
     const keys = await site.fill()
     await site.remove(keys.slice(0, -18))
     cluster.storages[3]?.crash()
-    await cluster.pass(20_000)
-    expect((await status()).chunks.degraded).to.be.above(0)
-    await cluster.pass(330_000)
-    expect((await status()).chunks.degraded).to.equal(0)
+    await cluster.pass(40_000)
+    const { chunks, undo } = await status()
+    expect([chunks.degraded, undo?.limitedBy]).to.deep.equal([0, 'space'])
   })
 
   it('counts no lost chunk of a kept version, and does not restore that version', async () => {

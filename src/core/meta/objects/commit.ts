@@ -242,7 +242,14 @@ function plan<T extends Change>(
   const source = operation.kind === 'copy' ? sourceOf(tx, operation, options) : undefined
   if (operation.kind !== 'delete') {
     const attributes = source === undefined ? options.attributes : copiedAttributes(source, options)
-    checkNewAttributes(tx, operation.bucket, attributes, slot.settings)
+    // To encrypt a kept version would need space, and undo would give up the others for it.
+    const isKept = source !== undefined && isKeptId(options.fromVersionId ?? '')
+    checkNewAttributes(
+      tx,
+      operation.bucket,
+      attributes,
+      isKept ? { ...slot.settings, encryption: undefined } : slot.settings,
+    )
   } else if (slot.current === undefined) refuseMissing(operation.bucket, operation.key)
   return { operation, options, slot, source }
 }

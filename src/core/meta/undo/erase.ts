@@ -11,7 +11,7 @@ import { adoptKept } from '../replica/own-settings.ts'
 import type { Removal } from '../schema/attributes.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
-import { dropKept } from './queue.ts'
+import { dropKept, moveHorizon } from './queue.ts'
 import { undoBatchMax } from './schema.ts'
 
 type Body = Extract<Command, { kind: 'erase' }>
@@ -22,11 +22,13 @@ const erasedMs = 1
 export function erase(tx: Transaction, body: Body): Extract<Reply, { kind: 'removed' }> {
   demand(body.targets.length <= undoBatchMax, `too many targets at once: name at most ${undoBatchMax}`)
   const totals = new Totals(tx)
+  const dropped: { readonly key: string; readonly horizonMs: number }[] = []
   const removals = body.targets.map((target): Removal => {
     try {
       const isMarker = !isKeptId(target.versionId) && eraseLive(tx, totals, body, target)
       // A live version may also have been deleted since it was listed.
-      dropKept(tx, body.number, target, erasedMs)
+      const kept = dropKept(tx, body.number, target, erasedMs)
+      if (kept !== undefined) dropped.push({ key: target.key, horizonMs: kept.removedMs })
       return { isMarker }
     } catch (error) {
       if (!isStoreError(error)) throw error
@@ -34,6 +36,11 @@ export function erase(tx: Transaction, body: Body): Extract<Reply, { kind: 'remo
     }
   })
   totals.write(tx)
+  // A rewind would otherwise take a key that has lost its past for a newer one, and could delete it.
+  for (const { key, horizonMs } of dropped) {
+    if (findVersion(tx, body.number, key, '') !== undefined)
+      moveHorizon(tx, body.number, { horizonMs, limitedBy: 'erase' })
+  }
   return { ok: true, kind: 'removed', removals }
 }
 

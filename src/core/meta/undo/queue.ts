@@ -19,6 +19,7 @@ import {
   clusterUndoRecord,
   type EntryRecord,
   entryRecord,
+  type KeptRecord,
   keptRecord,
   offsetModulus,
   type QueueRecord,
@@ -109,17 +110,17 @@ function notePeak(tx: Transaction): void {
   tx.put(undoKeys.cluster, clusterUndoRecord, { ...cluster, peaks: [...earlier, { day, objects }] })
 }
 
-/** Removes a kept version, if it exists, and the name from its entry. `sinceMs` is as in `releaseKeptManifest`. */
+/** Removes and returns a kept version, if it exists. Its entry loses the name. `sinceMs` is as in `releaseKeptManifest`. */
 export function dropKept(
   tx: Transaction,
   bucket: number,
   { key, sequence }: Pick<EntryRecord, 'key' | 'sequence'>,
   sinceMs?: number,
-): void {
+): KeptRecord | undefined {
   const at = undoKeys.version({ bucket, sequence }, key)
   const kept = tx.get(at, keptRecord)
   const queue = kept && queueOf(tx, bucket)
-  if (kept === undefined || queue === undefined) return
+  if (kept === undefined || queue === undefined) return undefined
   const { object, position } = kept
   tx.del(at)
   const entry = entryAt(tx, bucket, position)
@@ -127,6 +128,13 @@ export function dropKept(
   const objects = totalLeft(tx, queue.objects - 1, 'kept versions')
   putQueue(tx, bucket, { ...queue, objects, bytes: Math.max(0, queue.bytes - object.size) }, object.size)
   if (hasManifest(object)) releaseKeptManifest(tx, object.manifest, sinceMs)
+  return kept
+}
+
+export function moveHorizon(tx: Transaction, bucket: number, horizon: Horizon): void {
+  const queue = queueOf(tx, bucket)
+  const time = tx.getOr(timeKey, timeRecord, noHold)
+  if (queue !== undefined) putQueue(tx, bucket, { ...queue, ...latestHorizon(time, tx.nowMs, [queue, horizon]) })
 }
 
 /** Idempotent. It checks the expiry again, because the period may have grown since the leader read it. */

@@ -38,9 +38,9 @@ export interface Horizon {
   readonly limitedBy: UndoLimit
 }
 
-/** The layers of volumes and the load of drills would displace what users have deleted. */
+/** The layers of volumes and the load of drills and benchmarks would displace what users have deleted. */
 export function takesDefault(name: string): boolean {
-  return name !== volumesBucket && !/^holdfast-drill(-|$)/.test(name)
+  return name !== volumesBucket && !/^holdfast-(drill|bench|roll-probe)(-|$)/.test(name)
 }
 
 export function settingOf({ undo }: DefaultsRecord, name: string, own: PeriodRecord): UndoSetting {

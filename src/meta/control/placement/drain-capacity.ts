@@ -7,12 +7,19 @@
 
 import { addedOverlap, type DiskLocation, lowest } from '../../../core/placement/spread.ts'
 import type { Topology } from '../nodes/topology.ts'
-import type { DiskView, NodeView } from '../nodes/views.ts'
+import { type DiskView, isWritable, type NodeView } from '../nodes/views.ts'
 import type { GarbageUsage } from '../space/usage.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
 
 /** The free space of one filesystem, including that of deleted data whose claims yield to a drain. */
 interface Pool {
   freeBytes: number
+}
+
+/** Undo frees a full disk only once the drain has begun. */
+export function yieldsRoom(topology: Topology, number: DiskNumber): boolean {
+  const disk = topology.disks.get(number)
+  return disk !== undefined && disk.undoBytes > 0 && isWritable(disk, topology.nodeOf(number))
 }
 
 export class DrainCapacity {
@@ -27,7 +34,7 @@ export class DrainCapacity {
       nodes.flatMap(({ record }) => record.disks.flatMap((number) => topology.disks.get(number) ?? []))
     const pools = new Map<string | number, Pool>()
     for (const disk of disksOf(takers)) {
-      if (disk.weight === 0) continue
+      if (disk.weight === 0 && !yieldsRoom(topology, disk.number)) continue
       const key = disk.filesystem || disk.number
       const pool = pools.get(key) ?? { freeBytes: topology.roomForMoves(disk) }
       const { due = 0, grace = 0, undo = 0, backup = 0 } = deleted?.onDisk(disk.number) ?? {}

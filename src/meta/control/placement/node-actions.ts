@@ -21,7 +21,7 @@ import type { holdfast } from '../../../wire/messages.ts'
 import { discardedOf } from '../repair/discarded.ts'
 import { validCopiesOf } from '../repair/stripes/spread.ts'
 import type { GarbageUsage } from '../space/usage.ts'
-import { DrainCapacity } from './drain-capacity.ts'
+import { DrainCapacity, yieldsRoom } from './drain-capacity.ts'
 import { erasureRefusedWithout, memberFloor } from './stripe-room.ts'
 import { type Floors, refusedWithout } from './write-capacity.ts'
 import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
@@ -139,6 +139,7 @@ async function impactOf(
   const modes = new Map((await context.queries.nodes()).map(({ id, record }) => [id, record.mode]))
   const floors = context.config.placement
   const disks = only === 0 ? nodes.flatMap(({ record }) => record.disks) : [only]
+  if (action === 'drain') await deleted.read()
   const takers = nodesBeside(topology, modes, nodes)
   // The other disks of its node can take the replicas of one disk.
   for (const node of only === 0 ? [] : nodes)
@@ -156,7 +157,6 @@ async function impactOf(
   const leaving = [...topology.nodes.values()].filter(
     (other) => !nodes.includes(other) && other.health !== 'down' && modes.get(other.id) === 'draining',
   )
-  if (action === 'drain') await deleted.read()
   const room = new DrainCapacity(topology, takers, leaving, deleted)
   const sum = sumInto(context, inputs, { impact, worst, room })
   // What gives up replicas is decided from the records (docs/RULES.md, scale rule 2).
@@ -216,6 +216,10 @@ function sumInto(
   }
 }
 
+function isTarget(topology: Topology, disk: DiskNumber): boolean {
+  return topology.eligible(disk) || yieldsRoom(topology, disk)
+}
+
 /** Where replicas can be without these disks. */
 function roomBeside(
   topology: Topology,
@@ -226,7 +230,7 @@ function roomBeside(
     .filter(({ number, record }) => !disks.includes(number) && !record.removed && modes.get(record.node) !== 'draining')
     .filter(({ record }) => record.drain === undefined)
     .flatMap(({ number }) => topology.locationOf(number) ?? [])
-  const targets = staying.filter(({ disk, node }) => modes.get(node) === 'active' && topology.eligible(disk))
+  const targets = staying.filter(({ disk, node }) => modes.get(node) === 'active' && isTarget(topology, disk))
   const domains = (level: Level): Set<string> => new Set(targets.map((target) => target[level]))
   const open = { zone: domains('zone'), machine: domains('machine'), node: domains('node') }
   return { targets, open, remaining: new FailureDomains(staying) }
@@ -236,7 +240,7 @@ function roomBeside(
 function nodesBeside(topology: Topology, modes: ModeByNode, nodes: readonly NodeView[]): NodeView[] {
   return [...topology.nodes.values()].filter((other) => {
     if (nodes.includes(other) || modes.get(other.id) !== 'active') return false
-    return other.record.disks.some((disk) => topology.eligible(disk))
+    return other.record.disks.some((disk) => isTarget(topology, disk))
   })
 }
 

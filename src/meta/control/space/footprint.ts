@@ -14,7 +14,7 @@ export type Footprint = Map<DiskNumber, number>
 const frameBytes = 48
 
 /** Disks count a replica with its header and padding. Those would otherwise remain in the live bytes. */
-function recordBytes(length: number): number {
+export function recordBytes(length: number): number {
   return length <= limits.inlineBytesMax ? frameBytes + length : headBytes(frameBytes) + alignUp(length)
 }
 

@@ -13,6 +13,7 @@ import { type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { type DataPool, dataPools, reclaimableBytes } from './pools.ts'
 import { SpaceHistory } from './space-history.ts'
 import type { GarbageUsage } from './usage.ts'
+import { quorumLacksSpace } from '../../raft/free-space.ts'
 
 /** By then, every node has reported to a new leader. */
 const firstMeasureMs = 60_000
@@ -84,11 +85,17 @@ export class SpaceWarnings {
     this.#meta.set(id, { freeBytes, capacityBytes, filesystem, atMs: this.#context.nowMs() })
   }
 
-  /** True if a meta node is near its reserve. Chunks may fill a shared filesystem that far, so there only the reserve counts. */
+  /** True if the meta disks refuse puts, or soon will. Chunks may fill a shared filesystem nearly up to the reserve. */
   isMetaShort(): boolean {
     const { replicator, config } = this.#context
-    if (replicator.status().peers.some(({ lowSpace }) => lowSpace)) return true
-    return this.#metaPools().some(({ disks, freeBytes }) => disks.length === 0 && freeBytes < config.reserveBytes)
+    const near = this.#metaPools().filter(
+      ({ disks, freeBytes }) => disks.length === 0 && freeBytes < config.reserveBytes,
+    )
+    const peers = replicator.status().peers.map(({ id, role, lowSpace }) => ({
+      role,
+      lowSpace: lowSpace || near.some(({ key }) => key === `meta ${id}`),
+    }))
+    return replicator.refusesGrowth() || quorumLacksSpace(peers)
   }
 
   async #measure(): Promise<void> {

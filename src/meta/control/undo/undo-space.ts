@@ -15,12 +15,18 @@ import type { Trash } from '../gc/trash.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { DiskView } from '../nodes/views.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
-import { type Footprint, footprintOf } from '../space/footprint.ts'
+import { type Footprint, footprintOf, recordBytes } from '../space/footprint.ts'
 import type { KeptBytes } from './kept-bytes.ts'
 import type { Queued, UndoQueues } from './queues.ts'
 
+interface Need {
+  bytes: number
+  /** Nothing waits for the space, so no larger object is given up for it. */
+  readonly canWait?: boolean
+}
+
 /** The bytes to free. The disks of one filesystem share an object. */
-export type Needs = ReadonlyMap<DiskNumber, { bytes: number }>
+type Needs = ReadonlyMap<DiskNumber, Need>
 
 interface Parts {
   readonly topology: Topology
@@ -34,6 +40,16 @@ const chunksMax = 2048
 /** Passes take at most one part in this many of the leader's time to estimate. */
 const restFactor = 20
 const restMs = 250
+
+/** True if the entry helps, but only needs that can wait until they have grown to its size. */
+function isTooLarge(freed: Footprint, needs: Needs): boolean {
+  const helped = new Map<Need, number>()
+  for (const [disk, bytes] of freed) {
+    const need = needs.get(disk)
+    if (need !== undefined && need.bytes > 0) helped.set(need, (helped.get(need) ?? 0) + Math.floor(bytes))
+  }
+  return helped.size > 0 && [...helped].every(([need, bytes]) => need.canWait === true && need.bytes < bytes)
+}
 
 export class UndoSpace {
   readonly #context: LeaderContext
@@ -57,7 +73,7 @@ export class UndoSpace {
     if (stripe !== undefined) return
     for (const { disk } of replicas) {
       const view = this.#parts.topology.disks.get(disk)
-      if (view !== undefined) view.writtenBytes += length
+      if (view !== undefined) view.writtenBytes += recordBytes(length)
     }
   }
 
@@ -110,7 +126,9 @@ export class UndoSpace {
       await bytes.refresh()
       this.#estimateMs = startMs + restFactor * (context.nowMs() - startMs)
     }
-    const debts = new Map([...this.#debts].map(([disk, debt]) => [disk, { bytes: debt.bytes, owed: debt.bytes }]))
+    const debts = new Map(
+      [...this.#debts].map(([disk, debt]) => [disk, { bytes: debt.bytes, owed: debt.bytes, canWait: true }]),
+    )
     const needs = [...topology.disks.values()].flatMap((disk) => {
       const debt = debts.get(this.#firstOf(disk))
       return debt === undefined ? [] : [[disk.number, debt] as const]
@@ -118,8 +136,7 @@ export class UndoSpace {
     await this.release(new Map(needs), 'download', 0)
     for (const [disk, { bytes: left, owed }] of debts) {
       const debt = this.#debts.get(disk)
-      // What could not be paid lapses, because it must not be taken from a later delete.
-      if (debt !== undefined) this.#debts.set(disk, { ...debt, bytes: debt.bytes - owed + Math.min(0, left) })
+      if (debt !== undefined) this.#debts.set(disk, { ...debt, bytes: debt.bytes - owed + left })
     }
   }
 
@@ -132,7 +149,7 @@ export class UndoSpace {
     let [read, helping] = [0, 0]
     for (const queued of oldest) {
       const freed = this.#freedBy(queued, batch, last, aheadMs)
-      if (freed === undefined) return oldest.slice(0, helping)
+      if (freed === undefined || isTooLarge(freed, needs)) return oldest.slice(0, helping)
       read++
       if ([...freed.keys()].some(lacks)) helping = read
       for (const [disk, bytes] of freed) {

@@ -129,7 +129,7 @@ export async function fitOf({ store, signal }: Operator, plans: readonly BucketP
     return exceeds ? [bucket] : []
   })
   const neededBytes = added(null, 'bytes') * replicas
-  const freeBytes = space?.freeBytes ?? null
+  const freeBytes = space ? space.freeBytes + space.reclaimable.undo : null
   return {
     fits: neededBytes <= (freeBytes ?? 0) && exceededQuotas.length === 0,
     replicas,

@@ -113,6 +113,7 @@ class FakeControl {
       claims: {},
       tasks: { findings: () => [] },
       work: { measure: () => [] },
+      massDeletes: { notices: () => [], changesOf: () => [], restored: () => undefined },
       processes: { machinesOf: () => new Map(), down: () => [] },
       space: { advise: (placing: unknown) => placing },
       leases: { openCount: this.leases },

@@ -38,8 +38,7 @@ export class StatusReader {
       throw new StoreError('IO', `meta ${id} cannot append to its log, because ${logFaults[fault ?? 'failing']}`)
     }
     const status = composeStatus(this.#sources, this.#last.control)
-    const massDeletes = this.#sources.control.current?.massDeletes.notices(rights) ?? []
-    const notices = [...massDeletes, ...(status.notices ?? [])]
+    const notices = [...leader.massDeletes.notices(rights), ...(status.notices ?? [])]
     return { ...status, notices, ...this.#last.totals }
   }
 

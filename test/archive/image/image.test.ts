@@ -39,7 +39,7 @@ describe('the image of a point', () => {
     expect(prefixes.length).to.be.above(90)
     for (const prefix of prefixes)
       expect(() => treatmentOf(utf8(prefix === 'f' ? 'f\0' : prefix)), prefix).not.to.throw()
-    for (const prefix of ['~', '1~', 'C~']) expect(() => treatmentOf(utf8(prefix))).to.throw('unknown record')
+    for (const prefix of ['}', '1~', 'C~']) expect(() => treatmentOf(utf8(prefix))).to.throw('unknown record')
   })
 
   it('gives a valid state with the same objects after any commands', async () => {

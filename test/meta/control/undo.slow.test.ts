@@ -54,11 +54,15 @@ describe('undo on the leader', () => {
 
   it('frees what is written to a filled disk, before a writer has to wait', async () => {
     const { site, cluster, status } = await start([100, 100, 100])
+    let earlier = 0
     for (let i = 0; i < 200; i++) {
+      if (i === 70) earlier = (await status()).undo?.objects ?? 0
       expect(await site.timeOf(async () => expect(await site.put('k')).to.equal('none'))).to.be.below(1000)
       await cluster.pass(500)
     }
-    expect((await status()).undo?.objects).to.be.within(1, 20)
+    // A tenth of the free space is 12 objects, and the writes of a few heartbeats come on top.
+    expect(earlier).to.be.within(10, 30)
+    expect((await status()).undo?.objects).to.be.closeTo(earlier, 3)
   })
 
   it('gives up no large object for a small write', async () => {

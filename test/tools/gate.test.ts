@@ -80,7 +80,11 @@ describe('test:long --since', () => {
   })
 
   it('selects the tests and scenarios of the innermost folder, and nothing for other files', () => {
-    expect(selected('src/server/alerts/new.ts')).to.deep.equal(['long/alerts/failures', 'swarm/alerts-1-10'])
+    expect(selected('src/server/alerts/new.ts')).to.deep.equal([
+      'long/alerts/failures',
+      'long/alerts/mass-delete',
+      'swarm/alerts-1-10',
+    ])
     expect(selected('src/server/new/new.ts')).to.include('long/upgrades/roll').and.not.include('long/alerts/failures')
     expect(selected('CHANGELOG.md')).to.deep.equal([])
   })

@@ -32,7 +32,7 @@ function withSeed(part: Part, seed: number): Part {
 /** One core simulates, with equal time for each scenario. */
 function swarms(random: Prng, seconds: number): Part[] {
   const rounds = Math.ceil(seconds / scenarios.length / swarmSecondsMax)
-  const budgetSeconds = Math.ceil(seconds / scenarios.length / rounds)
+  const budgetSeconds = Math.max(1, Math.floor(seconds / scenarios.length / rounds))
   return Array.from({ length: rounds }, () => scenarios)
     .flat()
     .map((scenario) => {

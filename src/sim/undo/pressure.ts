@@ -42,15 +42,17 @@ export class Pressure {
     await store.delete(bucket, 'deleted')
     await stage.sleep(10_000)
     if ((await past.reachable(store)).length < rounds) throw new Error('undo gave up data that nothing needed')
+    const election = stage.sleep(stage.site.random.between(0, 12_000)).then(() => stage.restartLeader())
     if (need === 'repair') await this.#repair()
     else if (need === 'conversion') await this.#convert()
     else await this.#overwrite()
     const reachable = await past.reachable(store)
-    if (reachable[0] === past.moments[0]) throw new Error(`the ${need} needed no space, so the run proves nothing`)
+    if (reachable[0] === past.moments[0]) throw new Error(`undo gave up nothing for a ${need} on full disks`)
     if (need === 'put' && reachable.length < 3) throw new Error('a few puts made undo give up everything')
     for (const moment of reachable.slice(0, 1)) await past.revert(store, moment)
     if (need === 'put') for (let round = 0; round < rounds; round++) await this.#overwrite()
     for (const moment of (await past.reachable(store)).slice(0, 1)) await past.read(store, moment)
+    await election
     stage.count(`${need}s on full disks`)
     for (const device of this.#devices) device.capacityBytes = capacityBytes
     await store.admin.undo.erase(bucket, { prefix: '' })

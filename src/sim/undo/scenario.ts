@@ -179,9 +179,7 @@ export class UndoScenario extends SimRun {
     }
     await store.admin.undo.erase(user.bucket, { prefix: key, exact: true })
     user.past.erased(key)
-    const { leader } = stage.site
-    leader?.crash()
-    leader?.start()
+    stage.restartLeader()
     for (const moment of user.past.moments.slice(-3)) await user.past.read(store, moment)
     await stage.untilErased(ids)
     await this.#checkHorizons()

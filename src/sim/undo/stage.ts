@@ -43,6 +43,12 @@ export class Stage {
     return new Set(this.site.storages.flatMap(({ disks }) => disks.flatMap((disk) => disk.intactIds())))
   }
 
+  restartLeader(): void {
+    const { leader } = this.site
+    leader?.crash()
+    leader?.start()
+  }
+
   /** Its node stays stopped, with an empty disk. */
   loseDisk(): RealStorageHost {
     const storage = this.site.random.pick(this.site.storages)

@@ -37,7 +37,7 @@ export const undo: readonly Mutant[] = [
     'await this.#parts.undo.space.release(needs, last, expiringMs)',
     'false',
   ]),
-  mutant('undo rule 3: kept data blocks a conversion', pressure, sim, ['this.#parts.conversionWaits()', 'false']),
+  mutant('undo rule 3: nothing yields to a conversion', pressure, sim, ['this.#parts.conversionWaits()', 'false']),
   mutant('undo rule 3: full disks alone end undo', pressure, leader, ['this.#parts.conversionWaits()', 'true']),
   mutant('undo rule 3: writes free nothing', 'core/space/undo-debt.js', leader, ['excessBytes <= 0', 'true']),
   mutant('undo rule 4: one clock ends a period', queue, core, ['> confirmedMs(tx)', '> tx.nowMs']),

@@ -27,8 +27,8 @@ import { SpaceReport } from './status/space-report.ts'
 import { ClientSessions } from './gc/client-sessions.ts'
 import { ClientTraffic } from './incidents/client-traffic.ts'
 import { ClusterRestart } from './nodes/cluster-restart.ts'
-import { clusterSamples, repairSamples, type Totals } from './status/metrics.ts'
-import { controlStatus, type ControlStatus, countsOf } from './status/cluster-status.ts'
+import type { Totals } from './status/metrics.ts'
+import { countsOf } from './status/cluster-status.ts'
 import type { Deletes } from './gc/deletes.ts'
 import { SlowDisks } from './nodes/disk-health.ts'
 import { Discards } from './repair/discarded.ts'
@@ -43,12 +43,11 @@ import { DiskStates } from './nodes/disk-states.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
 import { HistoryControl } from './history/history-control.ts'
-import { latestIncidents } from './incidents/list.ts'
 import type { Incidents } from './incidents/incidents.ts'
 import { Leases } from './gc/leases.ts'
 import { FeedTrimmer } from '../feed/trimmer.ts'
 import { FeedWaiters } from '../feed/waiters.ts'
-import { JobControl, type JobsStatus } from '../jobs/control.ts'
+import { JobControl } from '../jobs/control.ts'
 import { LongWork } from './work/long-work.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { MachineProcesses } from './machines/processes.ts'
@@ -90,16 +89,12 @@ import type { DiskView, NodeView } from './nodes/views.ts'
 import type { Growth } from './placement/growth.ts'
 import { Summaries } from './summaries/summaries.ts'
 import { Refills } from './refill/refills.ts'
-import { awaitedChunks } from './refill/status.ts'
-import { undoStatus } from './undo/reach.ts'
+import { type LeaderStatus, termSamples, termStatus } from './status/term-reports.ts'
 import { Undo } from './undo/undo.ts'
 import { MassDeleteWatch } from '../alerts/mass-delete/watch.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
-
-type LeaderStatus = ControlStatus &
-  Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service' | 'undo'> & { jobs: JobsStatus }
 
 /** Call handlers use the public controllers directly. */
 export class Leadership {
@@ -306,18 +301,8 @@ export class Leadership {
 
   /** Gauges from memory and from the given metadata totals. */
   samples(totals: Totals): readonly Sample[] {
-    return [
-      ...clusterSamples(this.topology, this.repair, this.checks, totals, awaitedChunks(this.context)),
-      ...repairSamples(this.repair, this.trim.size, totals),
-      ...this.#tolerance.samples(),
-      ...this.incidents.samples(),
-      ...this.gateways.samples(),
-      ...this.processes.samples(),
-      ...this.space.samples(),
-      ...this.jobs.samples(),
-      ...this.tasks.samples(),
-      ...this.erasure.samples(),
-    ]
+    const { incidents, gateways, processes, space, jobs, tasks, erasure } = this
+    return termSamples(this, totals, [this.#tolerance, incidents, gateways, processes, space, jobs, tasks, erasure])
   }
 
   /** Implements SessionEvents. */
@@ -467,14 +452,9 @@ export class Leadership {
     await step(() => this.leases.expirePostdated())
   }
 
-  async #readStatus(): Promise<LeaderStatus> {
-    const { context, topology, health, incidents, repair, scrub, sessions, trim, erasure, checks, space, work } = this
-    const sources = { topology, health, incidents, repair, scrub, sessions, trim, erasure, tolerance: this.#tolerance }
-    const reports = { checks, space, work, overdue: this.#overdue, idleUploads: this.lifecycle.idleUploads }
-    const status = await controlStatus(context, { ...sources, ...reports, sawAll: () => this.#scan.sawAll })
-    const jobs = await this.jobs.status()
-    const undo = await undoStatus(context, this.undo.queues)
-    return { ...status, ...undo, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }
+  #readStatus(): Promise<LeaderStatus> {
+    const own = { tolerance: this.#tolerance, overdue: this.#overdue, traffic: this.#traffic }
+    return termStatus(this, { ...own, sawAll: () => this.#scan.sawAll })
   }
 
   #deleting(disk: DiskNumber, chunk: ChunkId): void {

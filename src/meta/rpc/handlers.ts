@@ -216,13 +216,20 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
       requireLeader(deps)
       return statusReader.read(await control.loadedLeader(), rights)
     },
+    ...sessionCalls(deps),
+  }
+}
+
+function sessionCalls(deps: HandlerDeps): Pick<MetaCalls, 'openSession' | 'keepSession' | 'closeSession'> {
+  const now = (): number => deps.env.clock.wallMs()
+  return {
     openSession: async (request) => {
-      const reply = await write(toOpenSession(request, now()))
+      const reply = await proposeTo(deps, toOpenSession(request, now()))
       if (reply.kind !== 'session') throw unexpected(reply)
       return { ttlMs: reply.ttlMs, callsMax: reply.callsMax, receipt: request.session }
     },
-    keepSession: (request) => finish(write(toKeepSession(request, now()))),
-    closeSession: (request) => finish(write(toCloseSession(request, now()))),
+    keepSession: (request) => finish(proposeTo(deps, toKeepSession(request, now()))),
+    closeSession: (request) => finish(proposeTo(deps, toCloseSession(request, now()))),
   }
 }
 

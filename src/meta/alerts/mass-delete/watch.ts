@@ -146,7 +146,9 @@ export class MassDeleteWatch {
     if (!this.#isLoaded) return
     // The entry that has caused the pass is still being counted.
     await this.#context.turn()
-    for (const track of [...this.#grown]) {
+    // A copy, because a track that grows meanwhile would keep the pass from ending.
+    const grown = [...this.#grown]
+    for (const track of grown) {
       if (track.restsUntilMs <= this.#context.nowMs() && this.#grown.delete(track)) await this.#judge(track)
     }
     await this.#endReverted()

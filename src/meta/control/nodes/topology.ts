@@ -31,6 +31,7 @@ import {
   type DiskView,
   diskView,
   hasHeadroom,
+  keptForClients,
   isHealthy,
   isLeaving,
   isSuspect,
@@ -58,18 +59,10 @@ export interface TopologyEvents {
 /** How long to avoid a disk after NO_SPACE. Its heartbeats may lag behind its writes. */
 const refusalMs = 30_000
 const inflightHalvingBytes = 64 * 1024 * 1024
-/** Space that non-urgent moves leave for client writes. Capped, since a large disk may be full of other files. */
-const keptShare = 0.05
-const keptBytesMin = 4 * limits.chunkBytesMax
-const keptBytesMax = 8 * 2 ** 30
 /** Until the next heartbeat, a copy counts at twice its length: if it does not fit an extent, the rest is wasted. */
 const unheardCopyFactor = 2
 /** Weight factor of a flapping node: the last choice, but still usable. */
 const flappingShare = 1 / 1024
-
-export function keptForClients({ capacityBytes }: DiskView): number {
-  return Math.min(keptBytesMax, Math.max(keptBytesMin, keptShare * capacityBytes))
-}
 
 export class Topology {
   readonly nodes = new Map<NodeId, NodeView>()

@@ -8,6 +8,7 @@ import { unnamedMachine } from '../../../model/disks/machine.ts'
 import type { DiskNumber, MachineId, NodeId } from '../../../model/ids.ts'
 import type { Health, ReplicaState } from '../../../model/states.ts'
 import type { NodeCheck } from './heartbeat.ts'
+import { limits } from '../../../model/limits.ts'
 
 /** Why the replicas of a disk are neither valid nor lost (../reconcile/disk-checks.ts). */
 export interface DiskCheck {
@@ -218,4 +219,13 @@ export function isWritable(disk: DiskView, node: NodeView | undefined): boolean 
 /** True while data takes less than 80 % of the space that the disk has for it. Optional copies of stripes stop there. */
 export function hasHeadroom({ freeForNewBytes, liveBytes, undoBytes }: DiskView): boolean {
   return freeForNewBytes + undoBytes > (liveBytes - undoBytes) / 4
+}
+
+/** Space that non-urgent moves leave for client writes. Capped, since a large disk may be full of other files. */
+const keptShare = 0.05
+const keptBytesMin = 4 * limits.chunkBytesMax
+const keptBytesMax = 8 * 2 ** 30
+
+export function keptForClients({ capacityBytes }: DiskView): number {
+  return Math.min(keptBytesMax, Math.max(keptBytesMin, keptShare * capacityBytes))
 }

@@ -54,7 +54,7 @@ describe('claims on deleted data', () => {
     const holders = [claim('download', chunks.slice(0, 1)), claim('backup', chunks.slice(0, 2))]
     const usage = await world.control.leader().garbage.usage.read()
     // Three replicas of 1,000 bytes, each with its header.
-    expect(usage).to.deep.equal({ due: 0, grace: 3144, backup: 3144, download: 3144, fixed: 0 })
+    expect(usage).to.deep.equal({ due: 0, grace: 3144, undo: 0, backup: 3144, download: 3144, fixed: 0 })
     world.node(1).freeForNewBytes = 0
     await world.advance(1800)
     expect(chunks.map(isStored), 'short reads').to.deep.equal([true, true, true])

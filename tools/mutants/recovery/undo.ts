@@ -42,7 +42,7 @@ export const undo: readonly Mutant[] = [
   mutant('undo rule 3: writes free nothing', 'core/space/undo-debt.js', leader, ['excessBytes <= 0', 'true']),
   mutant('undo rule 4: one clock ends a period', queue, core, ['> confirmedMs(tx)', '> tx.nowMs']),
   mutant('undo rule 4: held deletes hold nothing', queue, core, ['tx.cluster().deletesHeld', 'false']),
-  mutant('undo rule 4: the records have no limit', 'core/space/undo-records.js', leader, [
+  mutant('undo rule 4: the records have no limit', 'core/space/undo-records.js', core, [
     'kept + live - peak - spareRecords',
     '0',
   ]),

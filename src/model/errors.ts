@@ -108,6 +108,7 @@ export const errorReasons = [
   'machine-removed',
   'key-revoked',
   'already-applied',
+  'directory-absent',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

@@ -4,6 +4,7 @@ import type { ArchiveAccess } from '../../model/archive/spec.ts'
 import type { RehearsalReport } from '../../model/archive/state.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import type { WorkCount } from '../../model/tasks/progress.ts'
+import type { Directories } from '../../ports/archive/directory.ts'
 import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import type { Scratch } from '../../ports/archive/scratch.ts'
 import type { Archive, ArchiveEnv, ListedPoint } from '../types.ts'
@@ -35,6 +36,8 @@ export interface ArchiverPorts {
   masterKeys(): Promise<readonly Uint8Array[]>
   /** The connection closes when the signal aborts. */
   openFiles(access: ArchiveAccess, signal: AbortSignal): ArchiveFiles
+  /** Without it, the archives in directories are left to other archivers. */
+  readonly directories?: Directories | undefined
   /** A folder of its own for each job and use. It is removed after the job. */
   scratch(job: Pick<Job, 'number'>, use: 'cache' | 'work'): Scratch
   /** How long pruning keeps an unused file. Default a day. */

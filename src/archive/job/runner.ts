@@ -16,6 +16,7 @@ import { archiveNotes, type RehearsalReport } from '../../model/archive/state.ts
 import { rehearsalAllowance } from '../../model/archive/traffic.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { jobLimits } from '../../model/replication/jobs.ts'
+import { absence } from '../../replication/archive/directory/marker.ts'
 import { checkOwner, claimArchive, writerOf } from '../../replication/archive/owner.ts'
 import type { JobRun, JobRunner } from '../../replication/jobs/types.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
@@ -29,6 +30,7 @@ import { openArchive } from '../store/open.ts'
 import type { Archive, ListedPoint, PointList } from '../types.ts'
 import { describePoint, readNotes, replaceNotes, saveNotes } from './notes.ts'
 import type { ArchiverPorts } from './ports.ts'
+import { absenceOfJob } from './presence.ts'
 import { onlyAddsRequests } from './requests.ts'
 import { Scheduler, type TaskBodies, type TaskContext } from './scheduler.ts'
 
@@ -112,6 +114,7 @@ class ArchiveTasks implements TaskBodies {
       context.update({ hasPruned: true })
       await this.#run.save({ state: JSON.stringify(context.state()) })
       await confirmLease()
+      await archive.files.removeTemporary?.()
       const { confirmedMs } = await admin.clockStatus({ signal })
       const options = {
         archive,
@@ -176,6 +179,10 @@ class ArchiveTasks implements TaskBodies {
       )
     }).catch((error: unknown) => without('failed', asStoreError(error, 'rehearse').message))
     throwIfAborted(signal)
+    // A disk that was unplugged has not failed its rehearsal.
+    const away =
+      report.outcome === 'passed' ? undefined : await absenceOfJob(this.#ports.directories, this.#run.job, signal)
+    if (away !== undefined) throw absence(away)
     const { damagedFiles, cursor: rehearsalCursor, ...result } = report
     await this.#noteDamage(context, damagedFiles)
     // The next pruning repeats this, and reports a store that fails.
@@ -334,6 +341,17 @@ class ArchiveTasks implements TaskBodies {
 }
 
 export function archiveRunner(ports: ArchiverPorts): JobRunner {
-  const runner = async (run: JobRun): Promise<void> => new Scheduler(run, new ArchiveTasks(ports, run)).run()
-  return Object.assign(runner, { follows: onlyAddsRequests })
+  /** By name, the archives whose directory this machine has missed since its last run. */
+  const missed = new Set<string>()
+  const obstacle: JobRunner['obstacle'] = async ({ job, signal }) => {
+    const cause = await absenceOfJob(ports.directories, job, signal)
+    if (cause !== undefined) missed.add(job.name)
+    return cause
+  }
+  const runner = async (run: JobRun): Promise<void> =>
+    new Scheduler(run, new ArchiveTasks(ports, run), {
+      wasAbsent: missed.delete(run.job.name),
+      absence: (signal) => absenceOfJob(ports.directories, run.job, signal),
+    }).run()
+  return Object.assign(runner, { follows: onlyAddsRequests, obstacle })
 }

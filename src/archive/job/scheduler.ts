@@ -10,8 +10,9 @@ import { type ArchiveState, archiveStateOf, type TaskRun } from '../../model/arc
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { jobLimits } from '../../model/replication/jobs.ts'
 import { ProgressMeter, type WorkCount } from '../../model/tasks/progress.ts'
+import { absence } from '../../replication/archive/directory/marker.ts'
 import type { JobRun } from '../../replication/jobs/types.ts'
-import { Scope, sleep, throwIfAborted } from '../../sdk/call/scope.ts'
+import { abortReason, Scope, sleep, throwIfAborted } from '../../sdk/call/scope.ts'
 import { onlyAddsRequests } from './requests.ts'
 
 export interface TaskContext {
@@ -33,7 +34,16 @@ const progressMs = 2000
 /** A rehearsal that ends the process each time, as for lack of memory, must leave time for points. */
 const interruptedRehearsalMs = 3_600_000
 
+/** Whether this machine sees the archive's directory. A bucket is never absent. */
+export interface Presence {
+  /** It was absent before this run. */
+  readonly wasAbsent: boolean
+  /** Resolves to the cause while it is absent. */
+  absence(signal: AbortSignal): Promise<string | undefined>
+}
+
 export class Scheduler {
+  readonly #presence: Presence
   readonly #run: JobRun
   readonly #bodies: TaskBodies
   readonly #sleepers = new Set<Scope>()
@@ -44,16 +54,19 @@ export class Scheduler {
   /** The check values of the master key: now, and at the start of the last point. */
   readonly #keys: { now?: string | undefined; tried?: string | undefined } = {}
 
-  constructor(run: JobRun, bodies: TaskBodies) {
+  constructor(run: JobRun, bodies: TaskBodies, presence: Presence) {
     const saved = archiveStateOf(run.job)
     this.#run = run
     this.#bodies = bodies
     this.#spec = archiveSpecOf(run.job)
-    this.#state = { ...saved, running: {} }
+    this.#presence = presence
+    const isBack = presence.wasAbsent || saved.absence !== undefined || saved.hasReturned
+    const hasReturned = (isBack && !this.#spec.readOnly && Boolean(this.#spec.awayMs)) || undefined
+    this.#state = { ...saved, running: {}, absence: undefined, hasReturned }
     this.#rehearsesFromMs = run.env.clock.monotonicMs() + (saved.running?.rehearsal ? interruptedRehearsalMs : 0)
   }
 
-  /** Rejects when the run's signal aborts or the cluster fails, after all tasks have ended. */
+  /** Resolves when the directory is absent. Rejects when the run's signal aborts or the cluster fails. No task runs then. */
   async run(): Promise<void> {
     await this.#save()
     const scope = new Scope(this.#run.env.clock, { signal: this.#run.signal }, 'run the archive')
@@ -62,7 +75,15 @@ export class Scheduler {
       loops.map((loop) => loop.catch((error: unknown) => scope.abort(asStoreError(error, 'run the archive')))),
     )
     scope.close()
-    throwIfAborted(scope.signal)
+    const { message, details } = abortReason(scope.signal)
+    if (details.reason !== 'directory-absent') return throwIfAborted(scope.signal)
+    this.#update({ running: {}, absence: message.slice(0, jobLimits.noteBytesMax) })
+    await this.#save()
+  }
+
+  async #requirePresence(signal: AbortSignal): Promise<void> {
+    const cause = await this.#presence.absence(signal)
+    if (cause !== undefined) throw absence(cause)
   }
 
   async #followRequests(signal: AbortSignal): Promise<void> {
@@ -115,9 +136,12 @@ export class Scheduler {
     const request = this.#spec.requests[task] ?? 0
     const before = this.#state.runs?.[task]
     if (task === 'point') this.#keys.tried = this.#keys.now
+    await this.#requirePresence(signal)
     const error = await this.#attempt(task, signal)
     // An interrupted task has not failed. The next holder of the lease repeats it.
     throwIfAborted(signal)
+    if (error !== undefined) await this.#requirePresence(signal)
+    if (task === 'point') this.#update({ hasReturned: undefined })
     const count = 1 + ((before?.request === request && before.failure?.count) || 0)
     const failure = error && { code: error.code, message: error.message.slice(0, jobLimits.noteBytesMax), count }
     if (failure) env.log.warn('archive task failed', { task, code: failure.code, reason: failure.message })

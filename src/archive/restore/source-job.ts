@@ -2,9 +2,11 @@
 
 import { utf8Length } from '../../base/bytes.ts'
 import { decode } from '../../base/schema.ts'
+import { pointName } from '../../core/archive/names.ts'
 import { jobKeys, jobSettingsRecord } from '../../core/meta/jobs/schema.ts'
 import type { Credentials } from '../../model/access/security.ts'
-import { type ArchiveAccess, type ArchiveSpec, newArchiveJob, placeName } from '../../model/archive/spec.ts'
+import { type ArchiveAccess, inDirectory, isDirectory, isSamePlace } from '../../model/archive/place.ts'
+import { type ArchiveSpec, newArchiveJob } from '../../model/archive/spec.ts'
 import { partialSpecOf } from '../../model/archive/suspended.ts'
 import { jobLimits } from '../../model/replication/jobs.ts'
 import { forEach, scanPrefix } from '../image/records.ts'
@@ -20,12 +22,21 @@ export interface OriginalArchive {
   readonly credentials: Credentials | undefined
 }
 
-/** The store may have another address than the original used. */
-function findSource(archives: readonly OriginalArchive[], { place }: ArchiveAccess): OriginalArchive | undefined {
+/** The store may have another address than the original used, and may be a copy. */
+function findSource(
+  archives: readonly OriginalArchive[],
+  { place }: ArchiveAccess,
+  markerId?: string,
+): OriginalArchive | undefined {
   const written = archives.filter(({ spec }) => !spec.readOnly)
-  const alike = written.filter(({ spec }) => spec.place.bucket === place.bucket && spec.place.prefix === place.prefix)
-  const same = alike.filter(({ spec }) => placeName(spec.place) === placeName(place))
-  return [same, alike, written].find(({ length }) => length === 1)?.[0]
+  const marked = written.filter(({ spec }) => isDirectory(spec.place) && spec.place.id === markerId)
+  const alike = written.filter(({ spec: { place: own } }) =>
+    isDirectory(own) || isDirectory(place)
+      ? isSamePlace(own, place)
+      : own.bucket === place.bucket && own.prefix === place.prefix,
+  )
+  const same = alike.filter(({ spec }) => isSamePlace(spec.place, place))
+  return [marked, same, alike, written].find(({ length }) => length === 1)?.[0]
 }
 
 /** A point is older than later changes of `keep` and `lockMs`, and the first pruning would apply its settings. */
@@ -50,18 +61,29 @@ export async function newestSpecs(archive: Archive, { points }: PointList): Prom
   return specs
 }
 
+interface Restored extends PointList {
+  readonly access: ArchiveAccess
+  readonly point: Point
+  /** The id in the store's marker file, if it has one. */
+  readonly markerId?: string | undefined
+}
+
 export function newSourceJob(
-  { access, point, points, unreadable }: PointList & { readonly access: ArchiveAccess; readonly point: Point },
+  { access: given, point, points, unreadable, markerId }: Restored,
   all: readonly OriginalArchive[],
   newest: readonly ArchiveSpec[] = [],
 ): ReturnType<typeof newArchiveJob> {
-  const source = findSource(all, access)
+  // A disk without the point must not answer a refill, which would then give up its chunks.
+  const access: ArchiveAccess = inDirectory(given)
+    ? { place: { path: given.place.path, id: markerId, knownFile: pointName(point.id) } }
+    : given
+  const source = findSource(all, access, markerId)
   const others = all.filter((one) => one !== source && one.spec.restoredPoint === undefined)
   const newestStoredMs = [...points, ...unreadable].reduce((most, { storedMs }) => Math.max(most, storedMs), 0)
   const jobWith = (kept: readonly OriginalArchive[]): ReturnType<typeof newArchiveJob> => {
     const archives = kept.map((one) => {
       const { place, requests: _requests, basePoint: _base, discardRequest: _discard, ...settings } = one.spec
-      const later = newest.find((spec) => placeName(spec.place) === placeName(place))
+      const later = newest.find((spec) => isSamePlace(spec.place, place))
       return {
         name: one.name,
         settings: { ...settings, ...strongerOf(one.spec, later) },

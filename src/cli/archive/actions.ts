@@ -53,17 +53,26 @@ async function request<T>(
 
 export async function add(
   run: Run,
-  flags: NameFlag & SettingFlags & StoreFlags & { readonly to: string },
+  flags: NameFlag & SettingFlags & StoreFlags & { readonly to: string; readonly sharedFilesystem?: boolean },
 ): Promise<void> {
   const given = { ...parseSettings(flags), ...readArchiveAccess(flags.to, flags, environmentOf(run.surroundings)) }
-  const archive = await archivesOf(run).add(given, optionsOf(run, flags))
+  const archive = await archivesOf(run).add(
+    { ...given, sharedFilesystem: flags.sharedFilesystem },
+    optionsOf(run, flags),
+  )
   // The archive exists, so a failure here must not fail the command.
   const cluster = await run.store.admin.status(run.limits).catch(() => undefined)
   const lines = [
     `added archive ${archive.name} at ${archive.target}: ${showSettings(archive.settings)}`,
     'The first point starts now. "holdfast archive status" shows the progress.',
-    showTraffic(archive.settings, cluster?.bytes),
-    "A restore needs this address, the store's key and the master key. Keep them outside the cluster.",
+    ...(archive.directory
+      ? [
+          'A restore needs this directory and the master key. Keep the key outside the cluster, and apart from the archive.',
+        ]
+      : [
+          showTraffic(archive.settings, cluster?.bytes),
+          "A restore needs this address, the store's key and the master key. Keep them outside the cluster.",
+        ]),
   ]
   run.result(archive, lines.join('\n'))
 }

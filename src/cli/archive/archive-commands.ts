@@ -1,4 +1,4 @@
-/** `archive`: keeps points of the whole cluster in another S3 store. */
+/** `archive`: keeps points of the whole cluster in another S3 store or in a directory. */
 
 import type { Command } from 'commander'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
@@ -17,6 +17,7 @@ function withSettings(command: Command): Command {
         '--lock <time>',
         'no key can delete a point for this long; needs object lock at the store (default: none)',
       )
+      .option('--away <time>', 'a directory may be unmounted until its newest point is this old (default: none)')
       .option('--rate <size>', 'most bytes to send each second (default: none)')
       .option(
         '--rehearsal-traffic <size>',
@@ -31,7 +32,9 @@ function withSettings(command: Command): Command {
 }
 
 export function addArchiveCommands(program: Command, surroundings: Surroundings): void {
-  const group = program.command('archive').description('keep points of the whole cluster in another S3 store')
+  const group = program
+    .command('archive')
+    .description('keep points of the whole cluster in another S3 store or a directory')
   const declare = (name: string, description: string): Command =>
     withCommon(group.command(name)).description(description).option('--name <name>', 'which archive (default: main)')
   const command = (name: keyof Actions, description: string): Command =>
@@ -41,10 +44,19 @@ export function addArchiveCommands(program: Command, surroundings: Surroundings)
     })
   withSettings(
     command('add', 'test a store, and start to write points to it').requiredOption(
-      '--to <url/bucket>',
-      'the store, as https://HOST:PORT/BUCKET[/PREFIX]',
+      '--to <url/bucket|dir>',
+      'the store, as https://HOST:PORT/BUCKET[/PREFIX] or an absolute path',
     ),
-  ).addHelpText('after', examples('holdfast archive add --to https://s3.example/vault --lock 30d'))
+  )
+    .option('--shared-filesystem', "allow a directory on the root filesystem, or on one with the cluster's data")
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast archive add --to https://s3.example/vault --lock 30d',
+        'holdfast archive add --to /mnt/nas/holdfast',
+        'holdfast archive add --name usb1 --to /mnt/usb --away 14d',
+      ),
+    )
   withSettings(command('set', 'change the given settings, and keep the others')).option(
     '--new-key',
     "replace the store's key with that of the environment",
@@ -53,15 +65,15 @@ export function addArchiveCommands(program: Command, surroundings: Surroundings)
   command('status', 'show the newest point, the last proven restore and any failure')
   withStoreFlags(
     declare('ls', 'list the points')
-      .option('--from <url/bucket>', 'read the store itself, without a cluster')
+      .option('--from <url/bucket|dir>', 'read the store itself, without a cluster')
       .option('--master-key-file <file>', 'the exported master key, for --from'),
   ).action(async (flags: CommonOptions) => (await import('./list.ts')).listPoints(surroundings, flags))
   addGetCommand(group, surroundings)
   command('rehearse', 'try a restore now, from the store alone').option('--wait', 'return with its result')
   withStoreFlags(
     command('attach', "add another cluster's archive read-only").requiredOption(
-      '--from <url/bucket>',
-      'the store, as https://HOST:PORT/BUCKET[/PREFIX]',
+      '--from <url/bucket|dir>',
+      'the store, as https://HOST:PORT/BUCKET[/PREFIX] or an absolute path',
     ),
   ).addHelpText('after', examples('holdfast archive attach --name old --from https://s3.example/vault'))
   command('prune', 'remove expired points and unused files now')

@@ -1,6 +1,6 @@
 /** The facts about an archive that `status`, `archive status` and the console show. */
 
-import type { ArchiveStatus } from '../../model/archive/status.ts'
+import type { ArchiveStatus, DirectoryStatus } from '../../model/archive/status.ts'
 import { plural, showBytes, showSeconds, showTime } from '../format.ts'
 
 export const noArchive = 'no archive protects against the loss of the whole cluster'
@@ -14,15 +14,22 @@ export function showPercent(share: number): string {
   return `${Math.floor(share * 1000) / 10} %`
 }
 
-export function showArchiveTitle({ name, target, readOnly, state }: ArchiveStatus): string {
+export function showArchiveTitle({ name, target, readOnly, state, directory }: ArchiveStatus): string {
   const notes = { active: '', paused: ', paused', waiting: ', waiting for an archiver' }
-  return `${name} at ${target}${readOnly ? ', read-only' : ''}${notes[state]}`
+  return `${name} at ${target}${readOnly ? ', read-only' : ''}${directory?.state === 'absent' ? ', absent' : notes[state]}`
+}
+
+function showDirectory({ state, archiver, cause }: DirectoryStatus): string {
+  if (state === 'absent') return `absent: ${cause}`
+  const where = archiver === null ? '' : ` at archiver ${archiver}`
+  return state === 'idle' ? `idle${where}: it can be unmounted` : `in use${where}: keep it mounted`
 }
 
 export function archiveFacts(archive: ArchiveStatus): [name: string, text: string][] {
   const { point, partial, proven, rehearsal, fullRestoreMs } = archive
   const newest = point && `${showSpan(point.ageMs)} ago, ${plural(point.objects, 'object')}, ${showBytes(point.bytes)}`
   const facts: [string, string][] = [['newest point', `${newest ?? 'none'}${archive.late ? ' (late)' : ''}`]]
+  if (archive.directory) facts.push(['directory', showDirectory(archive.directory)])
   if (partial) {
     facts.push([
       'partial point',
@@ -33,7 +40,8 @@ export function archiveFacts(archive: ArchiveStatus): [name: string, text: strin
     const which = point?.state === 'damaged' ? 'including the newest' : 'which "holdfast archive ls" marks'
     facts.push(['damaged points', `${archive.damagedPoints}, ${which}`])
   }
-  if (point) facts.push(['locked until', point.lockedUntilMs ? `${showTime(point.lockedUntilMs)} UTC` : 'not locked'])
+  if (point && !archive.directory)
+    facts.push(['locked until', point.lockedUntilMs ? `${showTime(point.lockedUntilMs)} UTC` : 'not locked'])
   if (archive.settings.excluded.length > 0) facts.push(['left out', archive.settings.excluded.join(', ')])
   if (archive.readOnly && rehearsal === null) return facts
   facts.push(

@@ -11,7 +11,7 @@ import { showBytes } from '../format.ts'
 import { showSpan } from './facts.ts'
 
 export type SettingFlags = Readonly<
-  Partial<Record<'every' | 'keep' | 'lock' | 'rate' | 'exclude' | 'rehearsalTraffic', string>>
+  Partial<Record<'every' | 'keep' | 'lock' | 'rate' | 'exclude' | 'rehearsalTraffic' | 'away', string>>
 >
 
 const dayMs = 86_400_000
@@ -51,12 +51,14 @@ export function parseSettings({
   lock,
   rate,
   exclude,
+  away,
   rehearsalTraffic: traffic,
 }: SettingFlags): Partial<ArchiveSettings> {
   return {
     ...(every !== undefined && { everyMs: every === 'auto' ? 0 : parseTime(every, '--every', 365 * dayMs) }),
     ...(keep !== undefined && { keep: keep.split(',').map(parseKeep) }),
     ...(lock !== undefined && { lockMs: lock === 'none' ? 0 : parseTime(lock, '--lock', 3650 * dayMs) }),
+    ...(away !== undefined && { awayMs: away === 'none' ? 0 : parseTime(away, '--away', 365 * dayMs) }),
     ...(rate !== undefined && { rate: rate === 'none' ? 0 : parseRate(rate) }),
     ...(traffic !== undefined && { rehearsalBytes: parseTraffic(traffic) }),
     ...(exclude !== undefined && { excluded: [...new Set(exclude.split(',').filter((name) => name !== ''))] }),
@@ -68,11 +70,20 @@ function showKeep({ periodMs, forMs }: KeepRule): string {
   return period + showSpan(forMs)
 }
 
-export function showSettings({ everyMs, keep, lockMs, rate, excluded, rehearsalBytes }: ArchiveSettings): string {
+export function showSettings({
+  everyMs,
+  keep,
+  lockMs,
+  rate,
+  excluded,
+  rehearsalBytes,
+  awayMs,
+}: ArchiveSettings): string {
   return [
     `every ${showSpan(everyMs)}`,
     `keep ${keep.map(showKeep).join(',')}`,
     lockMs === 0 ? 'no lock' : `lock ${showSpan(lockMs)}`,
+    ...(awayMs ? [`away up to ${showSpan(awayMs)}`] : []),
     ...(rate === 0 ? [] : [`at most ${showBytes(rate)}/s`]),
     ...(excluded.length === 0 ? [] : [`without ${excluded.join(', ')}`]),
     ...(rehearsalBytes === undefined

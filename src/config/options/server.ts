@@ -8,7 +8,7 @@ function port(name: string, doc: string): ConfigOption {
 }
 
 const archiveOptions: readonly ConfigOption[] = [
-  text('from', 'URL/BUCKET', 'with --restore: restore a whole cluster from this archive onto an empty machine'),
+  text('from', 'URL/BUCKET|DIR', 'with --restore: restore a whole cluster from this archive onto an empty machine'),
   text('point', 'ID|TIME', 'with --from: this point, or the last one up to this time; default: the newest'),
   text(
     'refill',

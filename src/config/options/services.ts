@@ -108,6 +108,10 @@ export const replicatorOptions = table(
   text('id', 'NAME', 'unique name in leases; a restart with the same name resumes at once (default: HOST-RANDOM)'),
   text('archive-dir', 'DIR', 'run only the jobs of the archive, with disposable files here; needs an administrator'),
   file('master-key-file', "the cluster's master key, for --archive-dir (default: HOLDFAST_MASTER_KEY)"),
+  {
+    ...list('data-path', 'DIR', "with --archive-dir: this machine's data directories, which no archive may share"),
+    form: 'words',
+  },
   adminPort('off'),
   text('http', 'HOST:PORT', 'another name for --admin-port'),
   file('tls-cert', 'also serve that port over HTTPS with this certificate, which is reloaded when the file changes'),

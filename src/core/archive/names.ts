@@ -2,6 +2,9 @@
 
 export const folders = { packs: 'packs/', tables: 'tables/', points: 'points/' } as const
 export const randomNameBytes = 16
+/** Only a directory has these two. */
+export const markerName = 'holdfast-archive'
+export const temporaryFolder = 'tmp/'
 
 /** Packs have subfolders, because MinIO reads a whole folder to list the versions of one file. */
 export function dataFileName(folder: string, randomHex: string): string {

@@ -81,6 +81,9 @@ export function dueInMs(task: ArchiveTask, spec: ArchiveSpec, state: ArchiveStat
   const discards = isDiscarding(spec, state)
   if (discards && task === 'point') return Infinity
   if (isRequested(task, spec, state)) return 0
+  // The disk may be unplugged again soon, and the point matters most.
+  if (state.hasReturned && task === 'point') return 0
+  if (state.hasReturned && (task === 'prune' || task === 'rehearsal') && !discards) return Infinity
   const needsPoint = task === 'rehearsal' || (task === 'prune' && !discards)
   if (needsPoint && (spec.readOnly || state.newest === undefined)) return Infinity
   const [fromMs, waitMs] = waitOf(task, spec, state, state.runs?.[task])

@@ -1,5 +1,6 @@
 /** Judges an archive by its job and the leader's time. */
 
+import { isDirectory } from '../../model/archive/place.ts'
 import {
   archiveDefaults,
   type ArchiveSpec,
@@ -8,16 +9,26 @@ import {
   rehearsalBytesDefault,
 } from '../../model/archive/spec.ts'
 import { archiveNotes, type ArchiveState, archiveStateOf } from '../../model/archive/state.ts'
-import type { Aged, ArchiveStatus } from '../../model/archive/status.ts'
+import type { Aged, ArchiveStatus, DirectoryStatus } from '../../model/archive/status.ts'
 import { rehearsalEveryMs } from '../../model/archive/traffic.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import { isPostdated } from '../meta/time/hold.ts'
 import { withDamage } from './damage.ts'
-import { intervalOf } from './schedule.ts'
+import { dueInMs, intervalOf } from './schedule.ts'
 
 type JudgedJob = Omit<Job, 'kind' | 'number' | 'bucket' | 'revision'>
 
+/** What the leader knows beside the job. */
+export interface ArchiveUse {
+  /** For how long no archiver has had the job, at least. */
+  readonly unheldMs: number
+  /** An `archive get` reads it. */
+  readonly isRead: boolean
+}
+
+/** An archiver starts sooner, and so does the one that takes over from it. */
+const absentAfterMs = 45_000
 /** With a short interval, a restart of the machines must not make a point late. */
 const pointGraceMsMin = 5 * 60_000
 const dayMs = 86_400_000
@@ -31,10 +42,9 @@ function isOlder(timeMs: number, limitMs: number, nowMs: number): boolean {
 function isLate(
   job: JudgedJob,
   { newest, running, runs, firstPointMs }: ArchiveState,
-  intervalMs: number,
+  limitMs: number,
   nowMs: number,
 ): boolean {
-  const limitMs = intervalMs + Math.max(intervalMs, pointGraceMsMin)
   if (newest) return isOlder(newest.timeMs, limitMs + newest.tookMs, nowMs)
   if (firstPointMs !== undefined) return true
   // The first point can take days.
@@ -42,9 +52,10 @@ function isLate(
   return !advances && isOlder(job.createdMs, limitMs, nowMs)
 }
 
-function isRehearsalOverdue({ proven, firstPointMs }: ArchiveState, nowMs: number): boolean {
-  if (proven) return isOlder(proven.timeMs, rehearsalEveryMs + rehearsalGraceMs, nowMs)
-  return firstPointMs !== undefined && isOlder(firstPointMs, rehearsalGraceMs, nowMs)
+function isRehearsalOverdue({ proven, firstPointMs }: ArchiveState, awayMs: number, nowMs: number): boolean {
+  const graceMs = rehearsalGraceMs + awayMs
+  if (proven) return isOlder(proven.timeMs, rehearsalEveryMs + graceMs, nowMs)
+  return firstPointMs !== undefined && isOlder(firstPointMs, graceMs, nowMs)
 }
 
 /** A smaller point is not assumed to be quicker. A small rehearsal measures mostly fixed costs, and is not scaled. */
@@ -54,15 +65,33 @@ function fullRestoreOf({ proven, newest }: ArchiveState): number | null {
   return Math.round(proven.fullRestoreMs * Math.max(1, growth))
 }
 
+function directoryOf(job: JudgedJob, spec: ArchiveSpec, nowMs: number, use: ArchiveUse): DirectoryStatus | undefined {
+  if (!isDirectory(spec.place)) return undefined
+  const state = archiveStateOf(job)
+  const known = { id: spec.place.id ?? null, archiver: job.holder ?? null, cause: '' }
+  if (job.holder === undefined && !job.paused && (state.absence !== undefined || use.unheldMs >= absentAfterMs))
+    return { ...known, state: 'absent', cause: state.absence ?? 'no machine with an archiver has it mounted' }
+  // Almost every refill finds nothing to do, and opens no file.
+  const hasWork = archiveTasks.some(
+    (task) => state.running?.[task] ?? (task !== 'refill' && dueInMs(task, spec, state, nowMs) <= 0),
+  )
+  const isBusy = job.paused
+    ? job.holder !== undefined
+    : hasWork || job.holder === undefined || state.absence !== undefined
+  return { ...known, state: isBusy || use.isRead ? 'busy' : 'idle' }
+}
+
 function judge(
   job: JudgedJob,
   spec: Omit<ArchiveSpec, 'place' | 'requests'>,
   nowMs: number,
   obstacle: string,
+  directory?: DirectoryStatus,
 ): ArchiveStatus {
   const state = archiveStateOf(job)
-  const { keep, lockMs, rate, excluded, readOnly, rehearsalBytes = rehearsalBytesDefault } = spec
+  const { keep, lockMs, rate, excluded, readOnly, rehearsalBytes = rehearsalBytesDefault, awayMs = 0 } = spec
   const everyMs = intervalOf(spec, state)
+  const lateMs = Math.max(awayMs, everyMs + Math.max(everyMs, pointGraceMsMin))
   const isWatched = !readOnly && !job.paused
   const aged = <T extends { readonly timeMs: number }>(event: T | undefined): Aged<T> | null =>
     event ? { ...event, ageMs: Math.max(0, Math.round(nowMs - event.timeMs)) } : null
@@ -71,21 +100,27 @@ function judge(
     const failure = task === 'rehearsal' ? undefined : state.runs?.[task]?.failure
     return failure ? [{ task, message: failure.message, count: failure.count }] : []
   })
-  const message = obstacle || job.flows[0]?.error
+  const isMissed = directory?.state === 'absent' && !readOnly && awayMs === 0
+  const message =
+    obstacle ||
+    (directory?.state === 'absent'
+      ? isMissed && `no archiver sees ${job.target}: ${directory.cause}`
+      : job.flows[0]?.error)
   return {
     name: job.name,
     target: job.target,
+    ...(directory && { directory }),
     readOnly,
     state: job.paused ? 'paused' : job.holder === undefined ? 'waiting' : 'active',
-    settings: { everyMs, keep, lockMs, rate, excluded, rehearsalBytes },
+    settings: { everyMs, keep, lockMs, rate, excluded, rehearsalBytes, ...(awayMs > 0 && { awayMs }) },
     point: aged(state.newestComplete && withDamage(state.newestComplete, state.damagedPoints)),
     partial: state.newest?.state === 'partial' ? aged(state.newest) : null,
-    late: isWatched && isLate(job, state, everyMs, nowMs),
+    late: isWatched && isLate(job, state, lateMs, nowMs),
     keyChanged: isRecent(state.keyChangedMs),
     lost: isRecent(state.vanishedMs) ? 'points' : isRecent(state.damagedMs) ? 'files' : null,
     rehearsal: aged(state.rehearsal),
     proven: aged(state.proven),
-    rehearsalOverdue: isWatched && isRehearsalOverdue(state, nowMs),
+    rehearsalOverdue: isWatched && isRehearsalOverdue(state, awayMs, nowMs),
     fullRestoreMs: fullRestoreOf(state),
     damagedFiles: job.notes[archiveNotes.damagedFiles].count,
     damagedPoints: state.damagedPoints?.count ?? 0,
@@ -95,9 +130,15 @@ function judge(
 }
 
 /** `obstacle`: why no archiver can take the job, or empty. An unreadable job must not break the cluster's status. */
-export function archiveStatusOf(job: JudgedJob, nowMs: number, obstacle: string): ArchiveStatus {
+export function archiveStatusOf(
+  job: JudgedJob,
+  nowMs: number,
+  obstacle: string,
+  use: ArchiveUse = { unheldMs: 0, isRead: false },
+): ArchiveStatus {
   try {
-    return judge(job, archiveSpecOf(job), nowMs, obstacle)
+    const spec = archiveSpecOf(job)
+    return judge(job, spec, nowMs, obstacle, directoryOf(job, spec, nowMs, use))
   } catch (error) {
     const { message } = asStoreError(error, 'read the archive')
     return judge({ ...job, state: '' }, { ...archiveDefaults, readOnly: false }, nowMs, message)

@@ -1,14 +1,21 @@
 /** Connects to the store of an archive. */
 
 import { onAbort } from '../../base/async/on-abort.ts'
-import type { ArchiveAccess } from '../../model/archive/spec.ts'
+import { childDirectories } from '../../drivers/archive/directory/directories.ts'
+import { type ArchiveAccess, inDirectory } from '../../model/archive/place.ts'
+import type { Directories } from '../../ports/archive/directory.ts'
 import type { ArchiveFiles } from '../../ports/archive/files.ts'
+import { directoryArchiveFiles } from '../../replication/archive/directory/files.ts'
 import { s3ArchiveFiles } from '../../replication/archive/files.ts'
 import { S3Connection } from '../../replication/s3/connection.ts'
 import { s3Env } from '../replicator/s3-env.ts'
 
-/** The connection closes when the signal aborts. */
-export function openFiles({ place, credentials }: ArchiveAccess, signal: AbortSignal): ArchiveFiles {
+export const directories: Directories = childDirectories()
+
+/** The connection or the directory closes when the signal aborts. `isUncached` bypasses this machine's page cache. */
+export function openFiles(access: ArchiveAccess, signal: AbortSignal, isUncached = false): ArchiveFiles {
+  if (inDirectory(access)) return directoryArchiveFiles({ ...s3Env(), directories }, access.place, signal, isUncached)
+  const { place, credentials } = access
   const connection = new S3Connection(s3Env(), { ...place, credentials })
   onAbort(signal, () => connection.close())
   return s3ArchiveFiles(connection, place.bucket, place.prefix, signal)

@@ -49,7 +49,13 @@ export function serverArchiver(
     for (const other of disks.filter((one) => isFirst && one !== disk))
       unlessHung(other, () => removeRehearsals(join(other, scratchFolderName))).catch(() => undefined)
     const directory = join(disk, scratchFolderName)
-    return { id: member.id, directory, args: () => archiverArguments(layout, assignment(), member.id, directory) }
+    const dataPaths = [layout.settings.dir, ...disks]
+    const args = (): string[] => [
+      ...archiverArguments(layout, assignment(), member.id, directory),
+      '--data-path',
+      ...dataPaths,
+    ]
+    return { id: member.id, directory, dataPaths, args }
   }
   return { choose, watch: (onChange) => void (own.onFollowed = onChange) }
 }

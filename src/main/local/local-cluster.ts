@@ -159,7 +159,7 @@ export class LocalCluster {
     const keyFile = process.env[environmentName('master-key-file')] || securityFiles(dir).masterKey
     if (!existsSync(keyFile)) return undefined
     const [id, directory] = ['holdfast-up-archiver', join(dir, scratchFolderName)]
-    const own = ['--archive-dir', directory, '--master-key-file', keyFile]
+    const own = ['--archive-dir', directory, '--master-key-file', keyFile, '--data-path', dir]
     return { id, directory, args: () => [...this.replicatorArguments(id), ...own] }
   }
 

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, linkSync } from 'node:fs'
-import { type CommonOptions, runWithStore, type Surroundings } from '../../cli/context.ts'
+import { type CommonOptions, type Run, runWithStore, type Surroundings } from '../../cli/context.ts'
 import { plural, showName, showTime } from '../../cli/format.ts'
 import { looksLikeSecret, readListedKeys } from '../../config/secrets.ts'
 import { requireVersion } from '../../meta/rpc/proposals.ts'
@@ -12,12 +12,27 @@ import type { MasterKeyStatus } from '../../sdk/master-key/types.ts'
 import { writeKeyFile } from './files.ts'
 import { showShare, WorkReporter } from '../../cli/tasks/work.ts'
 
+interface BehindArchive {
+  readonly name: string
+  readonly check: string
+}
+
 function obstaclesOf({ waitingFor, problem }: MasterKeyStatus): string[] {
   const members = waitingFor.map(({ node, reason }) => `waiting for meta node ${node}: ${reason}`)
   return problem === null ? members : [...members, `stuck: ${problem}`]
 }
 
-function show(status: MasterKeyStatus): string {
+/** The archives that this cluster writes, and whose newest point still needs an earlier key. */
+async function behindArchives({ store, limits }: Run, { check }: MasterKeyStatus): Promise<BehindArchive[]> {
+  // The caller may lack the right to see the cluster's status.
+  const { archives = [] } = await store.admin.status(limits).catch(() => ({ archives: [] }))
+  return archives.flatMap(({ name, readOnly, point, partial }) => {
+    const needed = (partial ?? point)?.masterKeyCheck
+    return readOnly || needed === undefined || needed === check ? [] : { name, check: needed }
+  })
+}
+
+function show(status: MasterKeyStatus, archives: readonly BehindArchive[] = []): string {
   const { check, phase, nextCheck, rewrapped, rotatedMs, olderChecks, retireMs, retiredChecks } = status
   if (check === null) return 'the meta nodes have no master key'
   const records = `${plural(rewrapped, 'record')} rewrapped`
@@ -33,6 +48,9 @@ function show(status: MasterKeyStatus): string {
     ...obstaclesOf(status).map((line) => `            ${line}`),
     ...(retireMs === null ? [] : [`older keys  ${olderChecks.join(' ')}, accepted until ${showTime(retireMs)}`]),
     ...(retiredChecks.length === 0 ? [] : [`retired     ${retiredChecks.join(' ')}`]),
+    ...archives.map(
+      (one) => `archive     ${showName(one.name)} needs the key ${one.check} until its next point: keep that key`,
+    ),
   ].join('\n')
 }
 
@@ -43,7 +61,8 @@ export function runAndShow(
 ): Promise<void> {
   return runWithStore(surroundings, flags, async (run) => {
     const status = await run.store.admin.masterKey[call](run.limits)
-    run.result(status, show(status))
+    const archives = await behindArchives(run, status)
+    run.result({ ...status, ...(archives.length > 0 && { archivesWithOlderKey: archives }) }, show(status, archives))
   })
 }
 

@@ -20,6 +20,7 @@ export interface ReplicatorFlags extends ServiceFlags {
   readonly http?: string
   readonly archiveDir?: string
   readonly masterKeyFile?: string
+  readonly dataPath?: readonly string[]
 }
 
 export interface ReadyReplicator {
@@ -69,7 +70,7 @@ export async function runReplicator(
     const runners =
       archiveDir === undefined
         ? runnersOf(env, meta, members, hashing)
-        : (await import('../archiver/runners.ts')).archiverRunners(env, archiveDir, masterKeys)
+        : (await import('../archiver/runners.ts')).archiverRunners(env, archiveDir, masterKeys, flags.dataPath)
     const supervisor = new Supervisor({
       env,
       store,

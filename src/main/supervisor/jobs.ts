@@ -24,10 +24,11 @@ const archiverDefaults = { MALLOC_MMAP_THRESHOLD_: String(48 * 1024) }
 /** The words after `holdfast`. */
 type Arguments = () => readonly string[]
 
-/** The archiver restarts when its id or its directory changes. */
+/** The archiver restarts when its id, its directory or the paths of the machine's data change. */
 export interface ArchiverStart {
   readonly id: string
   readonly directory: string
+  readonly dataPaths?: readonly string[]
   readonly args: Arguments
 }
 
@@ -74,10 +75,10 @@ export async function followJobs(
   const followArchives = async ({ jobs, revision }: JobList): Promise<void> => {
     let start: ArchiverStart | undefined
     try {
-      if (jobs.some(({ kind }) => kind === 'archive')) start = await archiver.choose()
+      if (jobs.some(({ kind }) => kind === 'archive' || kind === 'archive-test')) start = await archiver.choose()
     } finally {
       // Without a working disk, this machine leaves the jobs to another one.
-      await setArchiver(start?.args, `${start?.id} ${start?.directory}`)
+      await setArchiver(start?.args, JSON.stringify([start?.id, start?.directory, start?.dataPaths]))
     }
     // Not awaited, because that disk may hang.
     if (directory !== undefined && directory !== start?.directory)

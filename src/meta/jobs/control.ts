@@ -116,7 +116,8 @@ export class JobControl {
     const lags = jobs.map(({ lag }) => lag)
     const overdue = jobs.flatMap(({ number, lag }) => (this.watch.isOverdue(number) ? [lag] : []))
     const archives = this.#archives.list()
-    const found = this.#archives.findings(archives)
+    const isReplicated = pairedBuckets.length > 0 || lags.some(({ kind }) => kind === 'replication')
+    const found = this.#archives.findings(archives, isReplicated)
     return {
       lags,
       codes: [

@@ -12,6 +12,8 @@ import type { LeaderContext } from '../control/runtime/leader-context.ts'
 
 /** An earlier leader would give the job away when its record is old. */
 const quietRenewalVersion = 6
+/** Longer than status waits before it calls a directory absent. */
+const rememberedMs = 10 * jobLimits.leaseMs
 
 export class LeaseRenewals {
   readonly #context: LeaderContext
@@ -37,11 +39,18 @@ export class LeaseRenewals {
     return holderOf(job.lease, context.appliedIncarnation, context.env.clock.wallMs())
   }
 
+  /** The least time since the job was created, renewed or released. */
+  quietMs({ number, lease, settings }: StoredJob): number {
+    const context = this.#context
+    const recordedMs = context.env.clock.wallMs() - Math.max(lease.renewedMs, settings.createdMs)
+    return Math.min(Math.abs(recordedMs), context.nowMs() - (this.#renewedMs.get(number) ?? context.startedMs))
+  }
+
   /** Call after a barrier. False if the renewal needs an entry. */
   renew(job: StoredJob, generation: number): boolean {
     if (!this.#covers(job) || job.lease.generation !== generation || this.holderOf(job) === undefined) return false
     const nowMs = this.#context.nowMs()
-    for (const [number, atMs] of this.#renewedMs) if (nowMs - atMs >= jobLimits.leaseMs) this.#renewedMs.delete(number)
+    for (const [number, atMs] of this.#renewedMs) if (nowMs - atMs >= rememberedMs) this.#renewedMs.delete(number)
     this.#renewedMs.set(job.number, nowMs)
     return true
   }

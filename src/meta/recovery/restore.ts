@@ -230,7 +230,7 @@ async function prepareState(
 function suspendJobs({ records }: MetaPoints): KvOperation[] {
   return readJobTable(records).jobs.flatMap(({ of, number }): KvOperation[] => {
     const job = readJob(records, number)
-    if (job === undefined || job.settings.paused || of === 'archive-get') return []
+    if (job === undefined || job.settings.paused || of === 'archive-get' || of === 'archive-test') return []
     const { settings, lease } = suspended(job.settings, job.lease.renewedMs)
     return [
       { type: 'put', key: jobKeys.settings(number), value: encode(jobSettingsRecord, settings) },

@@ -15,6 +15,7 @@ import {
   isExtendedAlgorithm,
   s3Version,
 } from '../../model/objects/attributes.ts'
+import { directoryVersion } from '../../model/archive/place.ts'
 import { archiveVersion, isArchiveKind, migrationVersion } from '../../model/replication/jobs.ts'
 
 export interface ProposalRules {
@@ -39,6 +40,7 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
   requireVersion(versionOf(command.kind, rules.told > 1), rules.version)
   if ('of' in command && command.of === 'migration') requireVersion(migrationVersion, rules.version)
   if ('of' in command && isArchiveKind(command.of)) requireVersion(archiveVersion, rules.version)
+  if ('of' in command && command.of === 'archive-test') requireVersion(directoryVersion, rules.version)
   if (command.kind === 'commit' && (rules.version ?? s3Version) < s3Version) {
     for (const { key } of command.operations) checkStrictKey(key)
   }

@@ -95,6 +95,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   ARCHIVE_FAILING: after(30 * minute),
   ARCHIVE_PAUSED: after(hour),
   ARCHIVE_MISSING: reminder,
+  ARCHIVE_NEEDED: after(5 * minute),
   REHEARSAL_FAILED: after(minute),
   REHEARSAL_SKIPPED: after(10 * minute),
   REHEARSAL_OVERDUE: after(hour),

@@ -12,14 +12,15 @@ const notice = 'This is a notice: it does not change the verdict.'
 export const archiveCodes = {
   ARCHIVE_LATE: {
     ...ofPoints,
-    meaning: 'An archive has had no new point for two intervals. The loss of the cluster would lose all later changes.',
-    act: 'If a point is in progress, raise the limit with `holdfast archive set --rate`. If no archiver runs, read `logs/archiver.log` on a machine with a meta node. With separate nodes, start an archiver.',
+    meaning:
+      'An archive has had no new point for two intervals, or for the time of `--away`. The loss of the cluster would lose all later changes.',
+    act: 'If its disk is away, mount it. If a point is in progress, raise the limit with `holdfast archive set --rate`. If no archiver runs, read `logs/archiver.log` on a machine with a meta node. With separate nodes, start an archiver.',
   },
   ARCHIVE_FAILING: {
     ...ofPoints,
     meaning:
-      'Making a point, listing, pruning or refilling has failed three times in a row. The archiver keeps trying.',
-    act: 'Make the store reachable, or give it more space. If it refuses the key, run `holdfast archive set --new-key`. If an unfinished point has filled the store, leave buckets out and run `holdfast archive prune --unfinished`. Do not delete files of the archive by hand: new points need old files. If a restored cluster has taken the archive over, stop the one of the two that you do not keep.',
+      'Making a point, listing, pruning or refilling has failed three times in a row, or no archiver sees the directory. The archiver keeps trying.',
+    act: 'Make the store reachable, mount its directory, or give it more space. If it refuses the key, run `holdfast archive set --new-key`. If an unfinished point has filled the store, leave buckets out and run `holdfast archive prune --unfinished`. Do not delete files of the archive by hand: new points need old files. If a restored cluster has taken the archive over, stop the one of the two that you do not keep.',
   },
   ARCHIVE_POINTS_LOST: {
     ...common,
@@ -80,9 +81,16 @@ export const archiveCodes = {
   },
   ARCHIVE_MISSING: {
     ...ofPoints,
-    meaning: `The cluster only reads the archive of another one, as after a restore. New data is not archived. ${notice}`,
+    meaning: `The cluster has data, but no archive and no replication rule. Or it only reads the archive of another one, as after a restore. ${notice}`,
     check: '`holdfast archive status` lists the archives.',
-    act: 'If this cluster replaces the original, run `holdfast takeover --yes`. Otherwise run `holdfast archive add` with a new bucket or prefix, and keep the old files until the new archive has passed a rehearsal.',
+    act: 'Run `holdfast archive add` with an empty directory on a USB disk or a NAS, or with a new bucket or prefix. After a restore, run `holdfast takeover --yes` instead if this cluster replaces the original. Keep the files of an old archive until the new one has passed a rehearsal.',
+  },
+  ARCHIVE_NEEDED: {
+    ...common,
+    page: 'archive-directory.md#disks-in-rotation',
+    meaning: 'Chunks are lost or await a refill, and the directory of an archive that may have them is not mounted.',
+    act: 'Mount its disk or share at the named path, on a machine with a meta node. The refill starts by itself. Do not remove the archive or the objects.',
+    verify: 'The code clears, and `holdfast archive status` shows the refill.',
   },
   REHEARSAL_FAILED: {
     ...ofRehearsals,

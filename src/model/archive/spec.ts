@@ -5,19 +5,10 @@ import { StoreError } from '../errors.ts'
 import { quote } from '../names.ts'
 import type { JobDefinition } from '../replication/check-jobs.ts'
 import type { Job, JobName } from '../replication/jobs.ts'
-import type { S3Endpoint } from '../replication/s3-address.ts'
+import { type ArchiveAccess, type ArchivePlace, isDirectory, placeName } from './place.ts'
 import type { KeepRule } from './points.ts'
 
-export interface ArchivePlace extends S3Endpoint {
-  readonly bucket: string
-  /** Empty, or it ends with a slash. */
-  readonly prefix: string
-}
-
-export interface ArchiveAccess {
-  readonly place: ArchivePlace
-  readonly credentials: Credentials
-}
+export { type ArchiveAccess, placeName }
 
 export interface ArchiveSettings {
   /** 0: an hour, or longer if the metadata is large. */
@@ -31,6 +22,8 @@ export interface ArchiveSettings {
   readonly excluded: readonly string[]
   /** The most bytes of packs that rehearsals check in 30 days. 0: no limit. Default 64 GiB. */
   readonly rehearsalBytes?: number
+  /** For a directory: it may be absent until its newest point has this age. Absent or 0: it must stay mounted. */
+  readonly awayMs?: number
 }
 
 export const archiveTasks = ['list', 'point', 'prune', 'rehearsal', 'refill'] as const
@@ -87,10 +80,6 @@ export function archiveJobName(name: string = archiveNameDefault): JobName {
   return { kind: 'archive', name }
 }
 
-export function placeName({ origin, bucket, prefix }: ArchivePlace): string {
-  return `${origin}/${bucket}/${prefix}`.slice(0, -1)
-}
-
 /** The argument of `store.admin.jobs.create`. */
 export function newArchiveJob(
   name: string,
@@ -98,7 +87,7 @@ export function newArchiveJob(
   settings: Partial<Omit<ArchiveSpec, 'place' | 'requests'>> = {},
 ): JobDefinition & { readonly secret: string } {
   const spec: ArchiveSpec = { ...archiveDefaults, readOnly: false, ...settings, place, requests: {} }
-  const texts = { spec: JSON.stringify(spec), state: '{}', secret: JSON.stringify(credentials) }
+  const texts = { spec: JSON.stringify(spec), state: '{}', secret: JSON.stringify(credentials ?? {}) }
   return { ...archiveJobName(name), bucket: '', target: placeName(place), flows: [], ...texts }
 }
 
@@ -121,11 +110,18 @@ function unreadable(what: string, name: string): never {
 
 export function archiveSpecOf({ name, spec }: Pick<Job, 'name' | 'spec'>): ArchiveSpec {
   const found = parsedObject(spec) as Partial<ArchiveSpec> | undefined
-  const isWhole = found?.place && found.requests && Array.isArray(found.keep) && Array.isArray(found.excluded)
+  const isWhole =
+    typeof found?.place === 'object' &&
+    found.place &&
+    found.requests &&
+    Array.isArray(found.keep) &&
+    Array.isArray(found.excluded)
   return isWhole ? (found as ArchiveSpec) : unreadable('settings', name)
 }
 
 export function archiveAccessOf(job: Pick<Job, 'name' | 'spec'>, secret: string | undefined): ArchiveAccess {
+  const { place } = archiveSpecOf(job)
+  if (isDirectory(place)) return { place }
   const credentials = (parsedObject(secret) as Credentials | undefined) ?? unreadable('key', job.name)
-  return { place: archiveSpecOf(job).place, credentials }
+  return { place, credentials }
 }

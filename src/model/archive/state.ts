@@ -94,6 +94,10 @@ export interface ArchiveState {
   readonly rehearsalCursor?: string
   /** When the last rehearsal began to read, even if it was interrupted. */
   readonly rehearsalStartMs?: number
+  /** Why the last holder has given up the job: it no longer saw the directory. */
+  readonly absence?: string | undefined
+  /** A disk that may be away is back, and has not got its point yet. */
+  readonly hasReturned?: true | undefined
 }
 
 /** The lists that outgrow the state are kept in the job's three sets of notes. */

@@ -6,10 +6,23 @@ import type { ArchivePoint, Rehearsal } from './state.ts'
 
 export type Aged<T> = T & { readonly ageMs: number }
 
+export interface DirectoryStatus {
+  /** That of its marker file. Null for a read-only copy without one. */
+  readonly id: string | null
+  /** `idle`: no task runs or is due, so it can be unmounted. `absent`: no archiver sees it. */
+  readonly state: 'busy' | 'idle' | 'absent'
+  /** The archiver that has it. With `holdfast server`, that is the id of its machine's meta node. */
+  readonly archiver: string | null
+  /** Why it is absent, or empty. */
+  readonly cause: string
+}
+
 export interface ArchiveStatus {
   readonly name: string
-  /** URL/BUCKET[/PREFIX]. */
+  /** URL/BUCKET[/PREFIX], or the path of a directory. */
   readonly target: string
+  /** Only for an archive in a directory. */
+  readonly directory?: DirectoryStatus
   readonly readOnly: boolean
   /** `waiting`: no archiver has the job. */
   readonly state: 'active' | 'paused' | 'waiting'

@@ -5,7 +5,7 @@
 
 import type { BucketRole } from './pairing.ts'
 
-export const jobKinds = ['replication', 'webhook', 'migration', 'archive', 'archive-get'] as const
+export const jobKinds = ['replication', 'webhook', 'migration', 'archive', 'archive-get', 'archive-test'] as const
 export type JobKind = (typeof jobKinds)[number]
 
 /** An older meta node cannot decode a command that names a migration. */
@@ -14,7 +14,7 @@ export const archiveVersion = 5
 
 /** These jobs read or write the whole cluster. Only the archiver runs them: a replicator with the master key. */
 export function isArchiveKind(kind: unknown): boolean {
-  return kind === 'archive' || kind === 'archive-get'
+  return kind === 'archive' || kind === 'archive-get' || kind === 'archive-test'
 }
 
 export interface JobName {

@@ -1,4 +1,4 @@
-/** The files below one prefix of an S3 store. Each is written once, so a file's content is its oldest version. */
+/** The files below one prefix of an S3 store, or in a directory. Each is written once, so a file's content is its oldest version. */
 
 export interface StoredFile {
   readonly name: string
@@ -31,4 +31,6 @@ export interface ArchiveFiles {
   checkLifecycle(): Promise<boolean>
   /** The store's clock. */
   nowMs(): Promise<number>
+  /** Removes what interrupted puts have left, in a store where they can leave something. */
+  removeTemporary?(): Promise<void>
 }

@@ -5,7 +5,8 @@
  */
 
 import { utf8 } from '../../base/bytes.ts'
-import { StoreError } from '../../model/errors.ts'
+import { folders, pointIdOf } from '../../core/archive/names.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import type { Store } from '../../sdk/api/types.ts'
 
@@ -61,7 +62,7 @@ function refuseOther({ owner, incarnation, takeover }: Ownership, writer: Writer
   throw new StoreError(
     'WRONG_CLUSTER',
     takeover === 0
-      ? `this prefix holds the archive of another cluster (${owner}): choose another prefix, or run "holdfast takeover" if this cluster replaces that one`
+      ? `this prefix holds the archive of another cluster (${owner}): choose another prefix or directory, or run "holdfast takeover" if this cluster replaces that one`
       : `another cluster (${owner}) has taken over this archive after a restore, and only that one writes to it: stop this cluster if it was replaced, or else choose another prefix`,
   )
 }
@@ -71,6 +72,32 @@ export async function checkOwner(files: ArchiveFiles, writer: Writer): Promise<b
   const found = await readOwnership(files)
   refuseOther(found, writer)
   return found.owner !== undefined
+}
+
+/** Resolves to true if another cluster owns the prefix. */
+async function isForeign(files: ArchiveFiles, writer: Writer): Promise<boolean> {
+  try {
+    await checkOwner(files, writer)
+    return false
+  } catch (error) {
+    if (asStoreError(error, 'read the owner').code !== 'WRONG_CLUSTER') throw error
+    return true
+  }
+}
+
+/** What shows whether another cluster still uses the archive. */
+export async function signsOfUse(
+  files: ArchiveFiles,
+  writer: Writer,
+): Promise<{ readonly isForeign: boolean; readonly newestPointMs: number }> {
+  // The earlier of its two copies dates a point.
+  const storedMsOf = new Map<string, number>()
+  for await (const { name, storedMs } of files.list(folders.points)) {
+    const id = pointIdOf(name)
+    if (id !== undefined) storedMsOf.set(id, Math.min(storedMs, storedMsOf.get(id) ?? Infinity))
+  }
+  const newestPointMs = [...storedMsOf.values()].reduce((most, storedMs) => Math.max(most, storedMs), 0)
+  return { isForeign: await isForeign(files, writer), newestPointMs }
 }
 
 async function writeOwnerFile(files: ArchiveFiles, name: string, writer: Writer): Promise<Ownership> {

@@ -22,6 +22,11 @@ export interface JobRun {
   save(save: JobSave): Promise<Job>
 }
 
+/** A job for which this replicator has no lease yet. */
+export interface JobOffer extends Pick<JobRun, 'store' | 'job' | 'signal'> {
+  readonly holder: string
+}
+
 /**
  * Runs until the signal aborts. The replicator renews the lease meanwhile, and does not run a paused job. After a return or an
  * error it starts a new run with a new generation: at once after a return, and with backoff after an error. It stores the
@@ -31,6 +36,8 @@ export interface JobRunner {
   (run: JobRun): Promise<void>
   /** True for a change of the job that the run notices by itself. It does not abort the signal. */
   readonly follows?: (before: Job, after: Job) => boolean
+  /** Asked before each run. While it gives a reason, the replicator leaves the job to the others. */
+  readonly obstacle?: (offer: JobOffer) => Promise<string | undefined>
 }
 
 /** How to reach the other cluster of a replication rule. It is the job's secret, as JSON. */

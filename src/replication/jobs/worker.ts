@@ -59,6 +59,7 @@ export class JobWorker {
   readonly #stopped = new AbortController()
   /** The last grant that may still be in force. */
   #grant: JobLease | undefined
+  #obstacle: string | undefined
   #logged: { readonly code: string; readonly atMs: number } | undefined
 
   constructor(parts: WorkerParts, listed: Job) {
@@ -99,13 +100,13 @@ export class JobWorker {
         await sleep(env.clock, spacingMs, signal).catch(() => undefined)
         break
       }
-      // Another machine may have that key.
-      if (outcome === 'lacks a key') {
+      // Another machine may have that key, or that disk.
+      if (outcome === 'lacks a key' || outcome === 'declined') {
         await this.#release()
         await sleep(env.clock, offerMs, signal).catch(() => undefined)
       }
       const ranMs = env.clock.monotonicMs() - startMs
-      if (outcome === 'returned' || ranMs >= steadyMs) backoff.reset()
+      if (outcome === 'returned' || outcome === 'declined' || ranMs >= steadyMs) backoff.reset()
       const delayMs = outcome === 'returned' ? spacingMs - ranMs : backoff.next(env.entropy.unit())
       if (delayMs > 0) await sleep(env.clock, delayMs, signal).catch(() => undefined)
     }
@@ -122,9 +123,19 @@ export class JobWorker {
     env.log.info('job was released')
   }
 
-  async #runOnce(): Promise<'returned' | 'gone'> {
-    const { env, store, holder } = this.#parts
+  async #declines(): Promise<boolean> {
+    const { env, store, holder, runner } = this.#parts
+    const reason = await runner.obstacle?.({ store, job: this.listed, holder, signal: this.#stopped.signal })
+    if (reason !== undefined && reason !== this.#obstacle) env.log.info('job is left to others', { reason })
+    this.#obstacle = reason
+    if (reason !== undefined) this.#task.succeeded()
+    return reason !== undefined
+  }
+
+  async #runOnce(): Promise<'returned' | 'gone' | 'declined'> {
+    const { env, store, holder, runner } = this.#parts
     const { kind, name } = this.listed
+    if (runner.obstacle !== undefined && (await this.#declines())) return 'declined'
     const askedMs = env.clock.monotonicMs()
     // Not cancelled by `stop`: a grant that this process does not learn of would block the job for a whole lease.
     const grant = await store.admin.jobs

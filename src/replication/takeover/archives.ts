@@ -4,13 +4,19 @@
  * Invariant: the store names the new owner before the cluster has a job that writes there.
  */
 
-import { folders, pointIdOf } from '../../core/archive/names.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import {
   type ArchiveAccess,
+  type ArchivePlace,
+  inDirectory,
+  isDirectory,
+  isSamePlace,
+} from '../../model/archive/place.ts'
+import {
   archiveAccessOf,
   archiveSpecOf,
   newArchiveJob,
+  parsedObject,
   placeName,
   type SuspendedArchive,
 } from '../../model/archive/spec.ts'
@@ -19,11 +25,11 @@ import { partialSpecOf, sourceJobOf, suspendedOf } from '../../model/archive/sus
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Job } from '../../model/replication/jobs.ts'
-import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import { removeArchive } from '../archive/admin/archives.ts'
 import { requireExportedKey, testStore, withFiles } from '../archive/admin/configure.ts'
 import { changeSpec } from '../archive/admin/operator.ts'
-import { checkOwner, writerOf } from '../archive/owner.ts'
+import { testDirectory } from '../archive/admin/test-directory.ts'
+import { signsOfUse, writerOf } from '../archive/owner.ts'
 import { createPairedJob } from '../jobs/create.ts'
 import { leave, type Step, type Takeover } from './step.ts'
 
@@ -35,20 +41,25 @@ export async function accessOf({ store, signal }: Takeover, job: Job): Promise<A
 }
 
 /** The original's key may have been revoked. That of the restore comes last, because it is often a person's own. */
-async function keysOf(takeover: Takeover, source: Job, { name, place }: SuspendedArchive): Promise<Credentials[]> {
-  const secret: Credentials & { originals?: Record<string, Credentials> } = (await accessOf(takeover, source))
-    .credentials
-  const { originals, ...ofRestore } = secret
-  const fits = place === undefined && ofRestore.sessionToken === undefined
-  return [takeover.credentials, originals?.[name], fits ? ofRestore : undefined].filter((key) => key !== undefined)
+async function accessesOf(takeover: Takeover, source: Job, archive: SuspendedArchive): Promise<ArchiveAccess[]> {
+  const { place = archiveSpecOf(source).place } = archive
+  if (isDirectory(place)) return [{ place }]
+  const secret = parsedObject(await takeover.store.admin.jobs.secret(source, { signal: takeover.signal }))
+  const { originals, ...ofRestore } = (secret ?? {}) as Credentials & { originals?: Record<string, Credentials> }
+  const fits = archive.place === undefined && ofRestore.sessionToken === undefined
+  const keys = [takeover.credentials, originals?.[archive.name], fits ? ofRestore : undefined]
+  return keys.flatMap((credentials) => (credentials ? { place, credentials } : []))
 }
 
 /** Resolves to what `use` gives for the first key that the store accepts. */
-async function withAnyKey<T>(keys: readonly Credentials[], use: (key: Credentials) => Promise<T>): Promise<T> {
+async function withAnyKey<T>(
+  accesses: readonly ArchiveAccess[],
+  use: (access: ArchiveAccess) => Promise<T>,
+): Promise<T> {
   let refusal = 'the cluster has no key of the store'
-  for (const key of keys) {
+  for (const access of accesses) {
     try {
-      return await use(key)
+      return await use(access)
     } catch (error) {
       const { code, message } = asStoreError(error, 'test the store')
       if (code !== 'UNAUTHENTICATED' && code !== 'PERMISSION_DENIED') throw error
@@ -58,11 +69,30 @@ async function withAnyKey<T>(keys: readonly Credentials[], use: (key: Credential
   return leave(`${refusal}. Give a key that may write, with --new-key`)
 }
 
+/** Makes this cluster the owner, unless the archive is read-only. A copy of a bucket gets its marker here. */
+async function claim(
+  takeover: Takeover,
+  access: ArchiveAccess,
+  settings: SuspendedArchive['settings'],
+): Promise<ArchiveAccess> {
+  if (!inDirectory(access)) return testStore(takeover, access, settings, 'take over').then(() => access)
+  const use = settings.readOnly ? 'read' : 'take over'
+  return { place: (await testDirectory(takeover, { place: access.place, use, sharedFilesystem: true })).place }
+}
+
 function adoption(takeover: Takeover, source: Job, archive: SuspendedArchive, name: string): Step {
   const { store, signal } = takeover
   const { place: sourcePlace, restoredPoint } = archiveSpecOf(source)
-  const { place = sourcePlace, settings } = archive
-  const lock = settings.lockMs > 0 ? `, and its lock of ${Number((settings.lockMs / dayMs).toPrecision(3))}d` : ''
+  const { place = sourcePlace } = archive
+  // The restore may have read a copy in the other kind of store.
+  const { awayMs: _awayMs, ...ofBucket } = archive.settings
+  const settings = isDirectory(place) ? { ...archive.settings, lockMs: 0 } : ofBucket
+  const lock =
+    settings.lockMs > 0
+      ? `, and its lock of ${Number((settings.lockMs / dayMs).toPrecision(3))}d`
+      : archive.settings.lockMs > 0
+        ? ', without its lock'
+        : ''
   const base = archive.place === undefined && restoredPoint !== undefined && { basePoint: restoredPoint }
   return {
     subject: 'archive',
@@ -74,28 +104,33 @@ function adoption(takeover: Takeover, source: Job, archive: SuspendedArchive, na
       if (!settings.readOnly) requireExportedKey(await store.admin.status({ signal }))
     },
     run: async () => {
-      const credentials = await withAnyKey(await keysOf(takeover, source, archive), async (key) => {
-        const sign = takeover.force === true ? undefined : await signOfOriginal(takeover, source, archive, key)
+      const claimed = await withAnyKey(await accessesOf(takeover, source, archive), async (access) => {
+        const sign = takeover.force === true ? undefined : await signOfOriginal(takeover, source, archive, access)
         if (sign !== undefined) leave(`${sign}: ${forceAdvice}`)
-        await testStore(takeover, { place, credentials: key }, settings, 'take over')
-        return key
+        return claim(takeover, access, settings)
       }).catch((cause: unknown) => {
         const { code, message } = asStoreError(cause, 'take over the archive')
         const otherwise = `To do without this archive, run "holdfast archive rm --name ${source.name}"`
         throw new StoreError(code, `${message}. ${otherwise}`, { cause })
       })
-      const job = newArchiveJob(name, { place, credentials }, { ...settings, ...base })
+      const job = newArchiveJob(name, claimed, { ...settings, ...base })
       await createPairedJob(store, job, signal, 'repeat the command')
     },
   }
 }
 
+/** True if a job other than that of the restore has the archive at this place. */
+function hasOwnJob(jobs: readonly Job[], place: ArchivePlace | undefined): boolean {
+  const source = sourceJobOf(jobs)
+  const places = jobs.flatMap((job) => (job === source ? [] : (partialSpecOf(job).place ?? [])))
+  return place !== undefined && places.some((own) => isSamePlace(own, place))
+}
+
 /** The original's archives that the cluster does not have yet. */
 function awaitedArchives(jobs: readonly Job[]): SuspendedArchive[] {
   const source = sourceJobOf(jobs)
-  const targets = jobs.flatMap((job) => (job.kind === 'archive' && job !== source ? job.target : []))
   return (suspendedOf(jobs)?.archives ?? []).filter(
-    ({ place }) => !targets.includes(place ? placeName(place) : (source?.target ?? '')),
+    ({ place }) => !hasOwnJob(jobs, place ?? (source && partialSpecOf(source).place)),
   )
 }
 
@@ -110,11 +145,12 @@ function lostArchives(jobs: readonly Job[]): Job[] {
 
 /** Makes this cluster the only writer of an archive whose job it has. */
 export async function claimAgain(takeover: Takeover, job: Job): Promise<void> {
-  const { place, credentials } = await accessOf(takeover, job)
-  const keys = [takeover.credentials, credentials].filter((key) => key !== undefined)
-  await withAnyKey(keys, async (key) => {
-    await testStore(takeover, { place, credentials: key }, archiveSpecOf(job), 'take over')
-    if (key !== credentials) await changeSpec(takeover, job, (spec) => spec, JSON.stringify(key))
+  const own = await accessOf(takeover, job)
+  const { credentials } = takeover
+  const given = credentials === undefined || inDirectory(own) ? [] : [{ ...own, credentials }]
+  await withAnyKey([...given, own], async (access) => {
+    await claim(takeover, access, archiveSpecOf(job))
+    if (access !== own) await changeSpec(takeover, job, (spec) => spec, JSON.stringify(access.credentials))
   })
 }
 
@@ -144,24 +180,10 @@ export function archiveSteps(takeover: Takeover, jobs: readonly Job[]): Step[] {
   return [...adoptions, ...lostArchives(jobs).map((job) => retrieval(takeover, job))]
 }
 
-async function hasPointAfter(files: ArchiveFiles, afterMs: number): Promise<boolean> {
-  // The two copies of a point are listed together, and the earlier one dates it.
-  const isLater = new Map<string, boolean>()
-  for await (const { name, storedMs } of files.list(folders.points)) {
-    const id = pointIdOf(name)
-    if (id !== undefined) isLater.set(id, isLater.get(id) !== false && storedMs > afterMs)
-  }
-  return [...isLater.values()].includes(true)
-}
-
-async function isForeign({ store, signal }: Takeover, files: ArchiveFiles): Promise<boolean> {
-  try {
-    await checkOwner(files, await writerOf(store, signal))
-    return false
-  } catch (error) {
-    if (asStoreError(error, 'read the owner').code !== 'WRONG_CLUSTER') throw error
-    return true
-  }
+async function useOf(takeover: Takeover, access: ArchiveAccess): ReturnType<typeof signsOfUse> {
+  if (inDirectory(access)) return testDirectory(takeover, { place: access.place, use: 'read' })
+  const writer = await writerOf(takeover.store, takeover.signal)
+  return withFiles(takeover, access, (files) => signsOfUse(files, writer))
 }
 
 /** What shows that the original still uses this archive. Rejects if the store fails. */
@@ -169,17 +191,15 @@ async function signOfOriginal(
   takeover: Takeover,
   source: Job,
   archive: SuspendedArchive,
-  credentials: Credentials,
+  access: ArchiveAccess,
 ): Promise<string | undefined> {
   if (archive.settings.readOnly) return undefined
-  const { place: sourcePlace, suspended } = archiveSpecOf(source)
-  const { place = sourcePlace } = archive
+  const { suspended } = archiveSpecOf(source)
   // The restore has listed only the archive that it read.
   const sinceMs = Math.max(suspended?.newestStoredMs ?? 0, archive.place === undefined ? 0 : source.createdMs)
-  const isInUse = async (files: ArchiveFiles): Promise<boolean> =>
-    (await isForeign(takeover, files)) && (await hasPointAfter(files, sinceMs))
-  if (!(await withFiles(takeover, { place, credentials }, isInUse))) return undefined
-  return `${placeName(place)} has received a point since the restore began, so the original may still run and have newer data`
+  const { isForeign, newestPointMs } = await useOf(takeover, access)
+  if (!isForeign || newestPointMs <= sinceMs) return undefined
+  return `${placeName(access.place)} has received a point since the restore began, so the original may still run and have newer data`
 }
 
 /** What shows that another cluster still uses an archive. A store that fails shows nothing, and its step is left. */
@@ -187,14 +207,21 @@ export async function signOfOtherCluster(takeover: Takeover, jobs: readonly Job[
   for (const job of lostArchives(jobs)) {
     const access = await accessOf(takeover, job)
     // Its last run has found another owner, so only an answer of the store says otherwise.
-    if (await withFiles(takeover, access, (files) => isForeign(takeover, files)).catch(() => true))
+    if (
+      await useOf(takeover, access).then(
+        ({ isForeign }) => isForeign,
+        () => true,
+      )
+    )
       return `another cluster has taken over archive ${quote(job.name)}, and may have replaced this one`
   }
   const source = sourceJobOf(jobs)
   if (source === undefined) return undefined
   for (const archive of awaitedArchives(jobs)) {
-    const keys = await keysOf(takeover, source, archive)
-    const sign = await withAnyKey(keys, (key) => signOfOriginal(takeover, source, archive, key)).catch(() => undefined)
+    const accesses = await accessesOf(takeover, source, archive)
+    const sign = await withAnyKey(accesses, (access) => signOfOriginal(takeover, source, archive, access)).catch(
+      () => undefined,
+    )
     if (sign !== undefined) return sign
   }
   return undefined
@@ -205,7 +232,7 @@ export async function retireSource(takeover: Takeover, isComplete: boolean): Pro
   const { jobs } = await takeover.store.admin.jobs.list({ signal: takeover.signal })
   const [source, suspended] = [sourceJobOf(jobs), suspendedOf(jobs)]
   if (source === undefined) return
-  if (isComplete && jobs.some((job) => job.kind === 'archive' && job !== source && job.target === source.target)) {
+  if (isComplete && hasOwnJob(jobs, partialSpecOf(source).place)) {
     // It stays while a refill or an `archive get` reads through it.
     const refusal = await removeArchive(takeover, source).then(
       () => undefined,

@@ -11,6 +11,7 @@ import { expiresData } from '../../model/objects/bucket-config.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import type { DeletesStatus } from '../../sdk/api/admin-types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
+import { inDirectory } from '../../model/archive/place.ts'
 import { withFiles } from '../archive/admin/configure.ts'
 import { accessOf } from './archives.ts'
 import { leave, type Step, type Takeover } from './step.ts'
@@ -26,6 +27,8 @@ async function storeTime(takeover: Takeover): Promise<number | undefined> {
   for (const job of (await takeover.store.admin.jobs.list({ signal: takeover.signal })).jobs) {
     if (job.kind !== 'archive') continue
     const access = await accessOf(takeover, job)
+    // The clock of a local disk is that of its machine.
+    if (inDirectory(access)) continue
     const nowMs = await withFiles(takeover, access, (files) => files.nowMs()).catch(() => undefined)
     if (nowMs !== undefined) return nowMs
   }

@@ -53,7 +53,7 @@ function jobSteps(takeover: Takeover, jobs: readonly Job[]): Step[] {
   const { store, signal } = takeover
   return jobs.flatMap((job) => {
     const { kind, name } = job
-    if (job.isSuspended !== true || kind === 'archive-get') return []
+    if (job.isSuspended !== true || kind === 'archive-get' || kind === 'archive-test') return []
     const run = async (): Promise<void> => {
       // After a restore of the metadata, the original has the same cluster id.
       if (partialSpecOf(job).readOnly === false) await claimAgain(takeover, job)

@@ -2,10 +2,13 @@
 
 import { archiveRunner } from '../../archive/job/runner.ts'
 import type { ArchiveEnv } from '../../archive/types.ts'
-import type { ArchiveAccess } from '../../model/archive/spec.ts'
+import { assert } from '../../base/assert.ts'
+import { type ArchiveAccess, inDirectory } from '../../model/archive/place.ts'
 import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import type { OpenHttpClient } from '../../ports/http/client.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
+import { directoryArchiveFiles } from '../../replication/archive/directory/files.ts'
+import { directoryTestRunner } from '../../replication/archive/directory/test-runner.ts'
 import { s3ArchiveFiles } from '../../replication/archive/files.ts'
 import { Supervisor } from '../../replication/jobs/supervisor.ts'
 import { S3Connection } from '../../replication/s3/connection.ts'
@@ -15,7 +18,14 @@ import { chunkBytes } from '../clients/store-worker.ts'
 import { ClientHost } from '../cluster/client-host.ts'
 import type { MemoryS3 } from '../s3/store.ts'
 import { identityCompressor, MemoryScratch } from './fakes.ts'
+import type { MemoryMountPoint } from './mount-point.ts'
 import type { Site } from './site.ts'
+
+interface Disks {
+  readonly mountPoint: MemoryMountPoint
+  /** Lets a checker see the calls. */
+  watched?(files: ArchiveFiles): ArchiveFiles
+}
 
 /** Requests and responses wait on the clock of the process, so that its crash or pause stops them. */
 export function openFiles(env: ArchiveEnv, s3: MemoryS3, access: ArchiveAccess, ended: AbortSignal): ArchiveFiles {
@@ -31,6 +41,7 @@ export function openFiles(env: ArchiveEnv, s3: MemoryS3, access: ArchiveAccess, 
     },
     close: () => undefined,
   })
+  assert(!inDirectory(access), 'the archive is in a bucket')
   const { place, credentials } = access
   return s3ArchiveFiles(
     new S3Connection({ ...env, openHttp }, { ...place, credentials }),
@@ -41,7 +52,7 @@ export function openFiles(env: ArchiveEnv, s3: MemoryS3, access: ArchiveAccess, 
 }
 
 /** It runs beside the meta node with this index, and reads its master keys. */
-export function archiverHost(site: Site, index: number, s3: MemoryS3, crypto: Crypto): ClientHost {
+export function archiverHost(site: Site, index: number, s3: MemoryS3, crypto: Crypto, disks?: Disks): ClientHost {
   const scratch = { cache: new MemoryScratch(), work: new MemoryScratch() }
   const random = site.random.fork('scratch')
   return new ClientHost(site, `${site.prefix}a${index + 1}`, (own, host) => {
@@ -52,14 +63,21 @@ export function archiverHost(site: Site, index: number, s3: MemoryS3, crypto: Cr
       }
     }
     const env = { ...own, crypto, compressor: identityCompressor }
+    const directories = disks?.mountPoint.directories(env)
     const archive = archiveRunner({
       env,
       masterKeys: async () => [...(site.keyFiles[index] ?? [])],
-      openFiles: (access, signal) => openFiles(env, s3, access, signal),
+      openFiles: (access, signal) => {
+        if (directories === undefined || !inDirectory(access)) return openFiles(env, s3, access, signal)
+        const files = directoryArchiveFiles({ ...env, directories }, access.place, signal)
+        return disks?.watched?.(files) ?? files
+      },
+      directories,
       scratch: (_job, use) => scratch[use],
     })
     const store = createClient(env, { meta: site.meta, chunkBytes })
-    const supervisor = new Supervisor({ env, store, holder: host.id, runners: { archive } })
+    const tests = directories && { 'archive-test': directoryTestRunner({ ...env, directories }, []) }
+    const supervisor = new Supervisor({ env, store, holder: host.id, runners: { archive, ...tests } })
     return { stopped: false, done: 0, trouble: '', run: () => supervisor.run(new AbortController().signal) }
   })
 }

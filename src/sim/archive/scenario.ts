@@ -2,7 +2,8 @@
  * Two archivers keep the archive of a busy cluster, through crashes, pauses, elections, store faults, key rotations and
  * wrong clocks. Days pass in leaps of all clocks, so that points expire and packs are pruned.
  *
- * In half of the runs, a restored cluster takes the archive over (succession.ts).
+ * Every third seed keeps the archive in a directory, whose disk comes and goes (medium.ts). In half of the other runs, a
+ * restored cluster takes the archive over (succession.ts).
  *
  * Then the cluster is destroyed. Every point that was ever listed is restored into a new cluster and compared with the
  * model. The restore gets only the point's master key, and the files that were there for the point's whole life and
@@ -15,10 +16,10 @@ import { openArchive } from '../../archive/store/open.ts'
 import type { Archive, ArchiveEnv, Point } from '../../archive/types.ts'
 import { assert } from '../../base/assert.ts'
 import { utf8 } from '../../base/bytes.ts'
-import { isDataFile } from '../../core/archive/names.ts'
+import { isDataFile, temporaryFolder } from '../../core/archive/names.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import { type ArchiveAccess, newArchiveJob } from '../../model/archive/spec.ts'
-import { asStoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import { sleep } from '../../sdk/call/scope.ts'
@@ -35,6 +36,7 @@ import type { LoggedEvent } from '../world/sinks.ts'
 import { archiverHost, openFiles } from './archiver.ts'
 import { buckets, readFacts } from './facts.ts'
 import { identityCompressor } from './fakes.ts'
+import { Medium } from './medium.ts'
 import { Model } from './model.ts'
 import { Site } from './site.ts'
 import { Succession } from './succession.ts'
@@ -49,9 +51,10 @@ const foreignFiles = ['notes.txt', 'packs/notes.txt']
 
 export class ArchiveScenario extends SimRun {
   readonly net: SimNet = new SimNet(this.world, this.random.fork('net'), quietNet)
+  readonly #isDirectory = this.options.seed % 3 === 0
   readonly #plan = {
     keepMs: this.random.pick([hourMs, hourMs, 2 * dayMs]),
-    lockMs: this.random.pick([0, 0, dayMs]),
+    lockMs: this.random.pick([0, 0, this.#isDirectory ? 0 : dayMs]),
     // A slow run meets deletes, elections and rotations between its image and its point.
     rate: this.random.pick([0, 20_000]),
     storeFaultRate: this.random.pick([0, 0.01, 0.05]),
@@ -65,6 +68,7 @@ export class ArchiveScenario extends SimRun {
   readonly #site: Site
   readonly #s3: MemoryS3
   readonly #bucket: WatchedBucket
+  readonly #medium: Medium | undefined
   readonly #archivers: readonly ClientHost[]
   readonly #model: Model
   readonly #user: User
@@ -72,6 +76,7 @@ export class ArchiveScenario extends SimRun {
   #leaptMs = 0
   #hasFaults = false
   #isStoreFull = false
+  #isDiskAway = false
 
   constructor(options: SimOptions, crypto: Crypto) {
     super(options)
@@ -80,7 +85,8 @@ export class ArchiveScenario extends SimRun {
     this.#site = site
     this.#s3 = new MemoryS3(this.#env)
     this.#bucket = new WatchedBucket(this.#env)
-    this.#archivers = [0, 1].map((index) => archiverHost(site, index, this.#s3, crypto))
+    if (this.#isDirectory) this.#medium = new Medium(this.#env, this.#bucket, (error) => this.fail(error))
+    this.#archivers = [0, 1].map((index) => archiverHost(site, index, this.#s3, crypto, this.#medium))
     this.#model = new Model(() => site.invariants.highestApplied)
     const client = { env: site.env(site.operator), meta: site.meta, random: this.random.fork('user'), copies: 3 }
     this.#user = new User({ ...client, values: new Values(), model: this.#model })
@@ -123,12 +129,13 @@ export class ArchiveScenario extends SimRun {
     const { keepMs, lockMs, rate } = this.#plan
     bucket.skewMs = () => s3.skewMs
     bucket.trueMs = () => this.#env.clock.wallMs()
-    bucket.versioning = this.random.pick([undefined, 'Enabled'] as const)
+    bucket.versioning = this.#isDirectory ? undefined : this.random.pick([undefined, 'Enabled'] as const)
     if (lockMs > 0) bucket.enableObjectLock()
     for (const name of foreignFiles) bucket.put(name, utf8(name))
     s3.buckets.set('archive', bucket)
     s3.pageSize = this.random.pick([20, 1000])
     s3.intercept = (request) => this.#faultOf(request)
+    if (this.#medium) this.#medium.mountPoint.before = (call, name) => this.#beforeCall(call, name)
     await this.#site.start()
     await admin.version.raise()
     if (this.options.seed % 2 === 1) await admin.undo.set({ periodMs: 7 * dayMs })
@@ -140,7 +147,9 @@ export class ArchiveScenario extends SimRun {
       rate,
       excluded: [buckets.leftOut],
     }
-    await admin.jobs.create(newArchiveJob('main', this.#access('archive'), settings))
+    const away = this.#isDirectory && { awayMs: this.random.pick([0, 14 * dayMs]) }
+    const access = this.#medium ? { place: this.#medium.place } : this.#access('archive')
+    await admin.jobs.create(newArchiveJob('main', access, { ...settings, ...away }))
     for (const archiver of this.#archivers) archiver.start()
   }
 
@@ -151,12 +160,7 @@ export class ArchiveScenario extends SimRun {
     if (method !== 'GET') world.note('store', `${method} ${key} by ${world.last?.id}`)
     this.#succession?.observe(request)
     if (!this.#hasFaults) return undefined
-    const sender = this.#archivers.find(({ host }) => host === world.last)
-    // The few writes of points and marks are the ones that decide.
-    const strikeRate = this.#plan.archiverFaultRate * (isDataFile(key) ? 1 : 10)
-    if (sender !== undefined && method !== 'GET' && random.chance(strikeRate)) {
-      world.after(random.between(0, 30), 'strike', undefined, () => this.#strike(sender))
-    }
+    if (method !== 'GET') this.#mayStrike(key)
     if (this.#isStoreFull && method === 'PUT') return { kind: 'refuse', status: 507, code: 'XMinioStorageFull' }
     if (!random.chance(this.#plan.storeFaultRate)) return undefined
     this.#count('store faults')
@@ -168,6 +172,36 @@ export class ArchiveScenario extends SimRun {
       // Nothing protects the XML of S3 but the transport.
       { kind: method === 'GET' && isDataFile(key) ? 'damage-body' : 'cut-body' },
     ])
+  }
+
+  #beforeCall(call: string, name: string): void {
+    const { world } = this
+    if (foreignFiles.includes(name)) this.fail(new Error(`${call} of the foreign file ${name}`))
+    if (call === 'rename' || call === 'remove') world.note('store', `${call} ${name} by ${world.last?.id}`)
+    if (!this.#hasFaults) return
+    if (call === 'rename' || (call === 'remove' && !name.startsWith(temporaryFolder))) this.#mayStrike(name)
+    if (this.#isStoreFull && call === 'write') throw new StoreError('NO_SPACE', 'the directory is full')
+    // Most of the time no call runs, so the disk also leaves in the middle of one.
+    if (this.random.chance(0.002)) this.#takeDiskAway().catch((error: unknown) => this.fail(error))
+  }
+
+  async #takeDiskAway(): Promise<void> {
+    if (this.#medium === undefined || this.#isDiskAway) return
+    this.#isDiskAway = true
+    this.#count(this.#medium.takeAway(this.random))
+    await this.#sleep(this.random.pick([20, 1000, 12_000]) * this.random.between(0, 1))
+    this.#medium.bringBack()
+    this.#isDiskAway = false
+  }
+
+  #mayStrike(key: string): void {
+    const { random, world } = this
+    const sender = this.#archivers.find(({ host }) => host === world.last)
+    // The few writes of points and marks are the ones that decide.
+    const strikeRate = this.#plan.archiverFaultRate * (isDataFile(key) ? 1 : 10)
+    if (sender !== undefined && random.chance(strikeRate)) {
+      world.after(random.between(0, 30), 'strike', undefined, () => this.#strike(sender))
+    }
   }
 
   /** A pause outlasts the lease. The monotonic clock may stand still meanwhile, as in a suspended virtual machine. */
@@ -241,6 +275,7 @@ export class ArchiveScenario extends SimRun {
       this.#repeat(6000, () => this.#leap(random.pick([2, 25, 25, 50, 60 * 24]) * hourMs)),
       this.#repeat(20_000, () => this.#rotate()),
       this.#repeat(10_000, () => this.#disturb()),
+      this.#isDirectory && this.#repeat(20_000, () => this.#takeDiskAway()),
     ])
     running.catch((error: unknown) => this.fail(error))
     await this.#sleep(chaosMs)
@@ -270,7 +305,7 @@ export class ArchiveScenario extends SimRun {
 
   async #succeed(): Promise<void> {
     const [random, [archiver]] = [this.random.fork('succession'), this.#archivers]
-    if (archiver === undefined || random.chance(0.5)) return
+    if (archiver === undefined || this.#isDirectory || random.chance(0.5)) return
     const parts = {
       run: this,
       env: this.#env,
@@ -330,6 +365,7 @@ export class ArchiveScenario extends SimRun {
     await this.during('make a point after the faults', 2 * healMs, () => this.#awaitNewPoint())
     await this.during('restore a point and take over', 4 * healMs, () => this.#succeed())
     this.#site.destroy()
+    this.#medium?.check()
     for (const life of this.#bucket.lives) {
       const problem = await this.during(`restore point ${life.id}`, healMs, () => this.#judge(life).catch(String))
       if (problem !== undefined) throw new Error(`point ${life.id}: ${problem}`)
@@ -354,7 +390,7 @@ export class ArchiveScenario extends SimRun {
     return {
       operations: this.#user.done,
       applied: this.#site.invariants.highestApplied,
-      plan: `${this.#plan.lockMs > 0 ? 'locked' : 'unlocked'} archive, ${describeCounts(Object.keys(counts).sort(), counts)}`,
+      plan: `${this.#plan.lockMs > 0 ? 'locked' : 'unlocked'} archive${this.#isDirectory ? ' in a directory' : ''}, ${describeCounts(Object.keys(counts).sort(), counts)}`,
       volumeRecoveries: 0,
     }
   }

@@ -4,15 +4,18 @@ import { restorePoint } from '../../../src/archive/restore/restore-point.ts'
 import { newestSpecs, newSourceJob } from '../../../src/archive/restore/source-job.ts'
 import { openArchive } from '../../../src/archive/store/open.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
-import { type ArchiveAccess, type ArchiveSettings, newArchiveJob } from '../../../src/model/archive/spec.ts'
+import type { ArchiveAccess, BucketAccess } from '../../../src/model/archive/place.ts'
+import { type ArchiveSettings, newArchiveJob } from '../../../src/model/archive/spec.ts'
 import type { Env } from '../../../src/ports/env.ts'
 import { createArchives } from '../../../src/replication/archive/admin/archives.ts'
 import type { Archives } from '../../../src/replication/archive/admin/types.ts'
+import { markerIdOf } from '../../../src/replication/archive/directory/marker.ts'
 import { takeOverWith } from '../../../src/replication/takeover/take-over.ts'
 import type { TakeoverOptions } from '../../../src/replication/takeover/types.ts'
 import { sleep } from '../../../src/sdk/call/scope.ts'
 import { archiverHost, openFiles } from '../../../src/sim/archive/archiver.ts'
 import { identityCompressor } from '../../../src/sim/archive/fakes.ts'
+import { MemoryMountPoint } from '../../../src/sim/archive/mount-point.ts'
 import { Site } from '../../../src/sim/archive/site.ts'
 import type { ClientHost } from '../../../src/sim/cluster/client-host.ts'
 import { bystander, type RunSummary, SimRun } from '../../../src/sim/cluster/run.ts'
@@ -33,7 +36,9 @@ export class Clusters extends SimRun {
   readonly s3: MemoryS3 = new MemoryS3(this.#env)
   readonly original: Site = new Site(this, 1, nodeCrypto, masterKey)
   readonly restored: Site = new Site(this, 2, nodeCrypto, masterKey)
-  readonly originalsArchiver: ClientHost = archiverHost(this.original, 0, this.s3, nodeCrypto)
+  /** Both clusters have it. */
+  readonly mountPoint: MemoryMountPoint = new MemoryMountPoint(this.#env)
+  readonly originalsArchiver: ClientHost = archiverHost(this.original, 0, this.s3, nodeCrypto, this)
   /** The requests that could change the store, as `METHOD KEY`. */
   readonly writes: string[] = []
   readonly #s3Env = { ...this.#env, openHttp: this.s3.openHttp }
@@ -50,7 +55,7 @@ export class Clusters extends SimRun {
     return { ...env, clock: { ...env.clock, wallMs: () => env.clock.wallMs() + this.#leaptMs } }
   }
 
-  access(bucket = 'vault'): ArchiveAccess {
+  access(bucket = 'vault'): BucketAccess {
     return { place: { origin: this.s3.origin, bucket, prefix: '' }, credentials: this.s3.credentials }
   }
 
@@ -73,7 +78,7 @@ export class Clusters extends SimRun {
   async restore(id: string, access: ArchiveAccess = this.access()): Promise<void> {
     this.originalsArchiver.crash()
     this.writes.length = 0
-    this.#leaptMs += 600_000
+    this.leap(600_000)
     const files = openFiles(this.#env, this.s3, this.access(), signal)
     const archive = openArchive(this.#env, { files, masterKeys: [masterKey] })
     const list = await archive.points()
@@ -85,9 +90,13 @@ export class Clusters extends SimRun {
     const { archives } = await restorePoint(this.#env, meta.stores(this.#env.entropy), options)
     await restored.start()
     await restored.store.admin.jobs.create(
-      newSourceJob({ ...list, access, point }, archives, await newestSpecs(archive, list)),
+      newSourceJob(
+        { ...list, access, point, markerId: await markerIdOf(files) },
+        archives,
+        await newestSpecs(archive, list),
+      ),
     )
-    archiverHost(restored, 0, this.s3, nodeCrypto).start()
+    archiverHost(restored, 0, this.s3, nodeCrypto, this).start()
     await this.sleep(3000)
   }
 
@@ -95,6 +104,10 @@ export class Clusters extends SimRun {
   async takeOver(options: TakeoverOptions = {}, { store }: Site = this.restored): Promise<string[]> {
     const { steps } = await takeOverWith(store, this.#s3Env, options)
     return steps.map(({ state, subject, name, text }) => `${`${state} ${subject} ${name}`.trim()}: ${text}`)
+  }
+
+  leap(ms: number): void {
+    this.#leaptMs += ms
   }
 
   sleep(delayMs: number): Promise<void> {

@@ -46,7 +46,7 @@ async function run({ access, masterKeys, point, sampleBytes }: TrialRequest): Pr
   const env = { ...(await createNodeEnv({ level: 'error' })), crypto: nodeCrypto, compressor: zlibCompressor }
   const onDamage = (name: string): void => tell({ kind: 'damage', name })
   const onProgress: OnProgress = (count) => tell({ kind: 'progress', count })
-  const archive = openArchive(env, { files: openFiles(access, signal), masterKeys, onDamage })
+  const archive = openArchive(env, { files: openFiles(access, signal, true), masterKeys, onDamage })
   const start: StartCluster = (...from) =>
     startCluster({ env, directory, point, onProgress, onFailure, signal }, ...from)
   tell({ kind: 'passed', result: await trialRestore(env, { archive, point, sampleBytes, start, onProgress, signal }) })

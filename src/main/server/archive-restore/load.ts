@@ -15,6 +15,7 @@ import type { Archive, ArchiveEnv, ListedPoint, PointList } from '../../../archi
 import type { CertificateAndKey } from '../../../drivers/tls/issue.ts'
 import { addressOf } from '../../../model/address.ts'
 import type { ArchiveAccess } from '../../../model/archive/spec.ts'
+import { markerIdOf } from '../../../replication/archive/directory/marker.ts'
 import type { Store } from '../../../sdk/api/types.ts'
 import { BackupDisk } from '../../../server/backups/disk.ts'
 import { MachineFiles } from '../../../server/enrollment/files.ts'
@@ -74,7 +75,9 @@ async function joinRestored(
   await joinOwnCluster(setup, { authority, metaId }, async (store) => {
     if (!restored.hasAdminKey)
       warn(`added the users ${await addAdministrator(store, setup, authority)}, because the servers need an admin key`)
-    const job = newSourceJob(source, restored.archives, await newestSpecs(archive, source))
+    // Without it, the address tells which of the original's archives this is.
+    const markerId = await markerIdOf(archive.files).catch(() => undefined)
+    const job = newSourceJob({ ...source, markerId }, restored.archives, await newestSpecs(archive, source))
     await store.admin.jobs.create(job, { signal })
     if (!source.refillsNow) await store.admin.jobs.change(job, { paused: true }, { signal })
     if (!needsCoding) return

@@ -4,6 +4,7 @@
  */
 
 import { readJob, readJobTable } from '../../../core/meta/jobs/read.ts'
+import { isDirectory } from '../../../model/archive/place.ts'
 import { archiveDefaults, type ArchiveSettings, archiveSpecOf } from '../../../model/archive/spec.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
@@ -17,25 +18,29 @@ const dayMs = 86_400_000
 
 interface OwnArchive {
   readonly target: string
+  /** Disks in rotation share a target. */
+  readonly id?: string | undefined
   readonly settings: Protection
 }
 
 interface Protection extends Pick<ArchiveSettings, 'lockMs' | 'everyMs' | 'excluded'> {
   readonly keptMs: number
+  readonly awayMs: number
 }
 
 /** Only numbers, because a client may have stored any JSON. */
-function protectionOf({ lockMs, everyMs, keep, excluded }: ArchiveSettings): Protection {
+function protectionOf({ lockMs, everyMs, keep, excluded, awayMs }: ArchiveSettings): Protection {
   const figure = (value: unknown): number => (typeof value === 'number' ? value : 0)
   const keptMs = keep.reduce((most, rule) => Math.max(most, figure(rule?.forMs)), 0)
-  return { lockMs: figure(lockMs), everyMs: figure(everyMs), keptMs, excluded }
+  return { lockMs: figure(lockMs), everyMs: figure(everyMs), keptMs, excluded, awayMs: figure(awayMs) }
 }
 
 /** Empty for a read-only archive. One with unreadable settings has the finding `ARCHIVE_FAILING`. */
 function ownArchiveOf(job: Pick<Job, 'name' | 'spec' | 'target'>): OwnArchive[] {
   try {
     const spec = archiveSpecOf(job)
-    return spec.readOnly ? [] : [{ target: job.target, settings: protectionOf(spec) }]
+    const id = isDirectory(spec.place) ? spec.place.id : undefined
+    return spec.readOnly ? [] : [{ target: job.target, id, settings: protectionOf(spec) }]
   } catch {
     return [{ target: job.target, settings: protectionOf(archiveDefaults) }]
   }
@@ -47,6 +52,7 @@ function weakeningsOf(before: Protection, after: Protection): string[] {
     after.keptMs < before.keptMs && 'a shorter history',
     // The automatic interval varies up to a day.
     after.everyMs > Math.max(before.everyMs, dayMs) && 'a longer interval',
+    after.awayMs > before.awayMs && 'a longer time away',
     after.excluded.some((bucket) => !before.excluded.includes(bucket)) && 'fewer buckets',
   ].flatMap((text) => text || [])
 }
@@ -95,8 +101,8 @@ export class ArchiveChanges {
     })
   }
 
-  #lossSince({ target, settings }: OwnArchive): Pick<HealthFinding, 'code' | 'summary'> | undefined {
-    const now = this.#own.find((archive) => archive.target === target)
+  #lossSince({ target, id, settings }: OwnArchive): Pick<HealthFinding, 'code' | 'summary'> | undefined {
+    const now = this.#own.find((archive) => (id && archive.id ? archive.id === id : archive.target === target))
     if (now === undefined)
       return { code: 'ARCHIVE_REMOVED', summary: `the archive at ${target} was removed and gets no more points` }
     const weaker = weakeningsOf(settings, now.settings).join(' and ')

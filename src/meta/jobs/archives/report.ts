@@ -24,9 +24,10 @@ function showAge(ageMs: number): string {
   return minutes < 2880 ? `${Math.floor(minutes / 60)} hours` : `${Math.floor(minutes / 1440)} days`
 }
 
-function lateness({ point, state }: ArchiveStatus): string {
+function lateness({ point, state, directory, target }: ArchiveStatus): string {
   const age = point?.ageMs ? `is ${showAge(point.ageMs)} old` : 'is dated in the future'
   const newest = point ? `its newest complete point ${age}` : 'it has no complete point'
+  if (directory?.state === 'absent') return `is late: ${newest}; mount its disk or share at ${target}`
   return `is late: ${newest}${state === 'waiting' ? ', and no archiver runs it' : ''}`
 }
 
@@ -89,6 +90,27 @@ export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExporte
   if (archives.length === 0 || archives.some(({ readOnly }) => !readOnly)) return findings
   const summary = 'this cluster only reads an archive, and has none of its own: run "holdfast archive add"'
   return [...findings, { code: 'ARCHIVE_MISSING', severity: 'notice', summary }]
+}
+
+/** The cluster's data is on its own machines only. */
+export const noCopyOutside: HealthFinding = {
+  code: 'ARCHIVE_MISSING',
+  severity: 'notice',
+  summary: 'the data has no copy outside the cluster: run "holdfast archive add" with a USB disk, a NAS or an S3 store',
+}
+
+/** Names the directories that may be away, once the cluster needs their chunks. `codes` are its other findings. */
+export function awaitedDirectories(
+  archives: readonly ArchiveStatus[],
+  codes: readonly { readonly code?: string | null }[],
+): HealthFinding[] {
+  if (!codes.some(({ code }) => code === 'CHUNKS_LOST' || code === 'CHUNKS_RESTORING')) return []
+  const absent = archives.filter(({ directory }) => directory?.state === 'absent')
+  const lines = absent.map(
+    ({ name, target }) => `archive ${quote(name)} may have the missing chunks: mount it at ${target}`,
+  )
+  const subjects = absent.map(({ name }) => `archive ${quote(name)}`)
+  return warningOf('ARCHIVE_NEEDED', lines).map((finding) => ({ ...finding, subjects }))
 }
 
 export function archiveSamples(archive: ArchiveStatus, isKeyExported: boolean): Sample[] {

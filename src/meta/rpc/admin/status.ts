@@ -15,6 +15,7 @@ import { locateMetaNodes } from '../../control/machines/meta-locations.ts'
 import { logFindings } from '../../control/members/log-findings.ts'
 import { masterKeyNotices } from '../../enrollment/calls.ts'
 import type { Handover } from '../../handover/handover.ts'
+import { awaitedDirectories, noCopyOutside } from '../../jobs/archives/report.ts'
 import type { JobsStatus } from '../../jobs/control.ts'
 import { lagEntry } from '../../jobs/report.ts'
 import { takeoverFinding } from '../../recovery/takeover-finding.ts'
@@ -132,6 +133,7 @@ function composeParts(
     ...(gateways?.findings() ?? []),
     ...addressFindings(sources),
     ...(jobs?.codes ?? []),
+    ...awaitedDirectories(jobs?.archives ?? [], control.codes ?? []),
     ...(alerts?.codes ?? []),
   ]
   const security = sources.security?.findings() ?? { codes: [], notices: [] }
@@ -154,7 +156,7 @@ function composeParts(
       ...(journals?.notices() ?? []),
       ...(members?.notices() ?? []),
       ...security.notices,
-      ...(jobs?.notices ?? []),
+      ...(jobs?.notices?.filter((notice) => notice !== noCopyOutside || applied.objects > 0) ?? []),
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
       ...(sources.drills?.notices() ?? []),
       ...(sources.releases?.notices() ?? []),

@@ -3,6 +3,15 @@
 import { folders } from '../../../core/archive/names.ts'
 import {
   type ArchiveAccess,
+  type ArchivePlace,
+  type BucketAccess,
+  directoryVersion,
+  inDirectory,
+  isDirectory,
+  isSamePlace,
+  parseDirectory,
+} from '../../../model/archive/place.ts'
+import {
   archiveAccessOf,
   archiveJobName,
   archiveNameDefault,
@@ -12,6 +21,7 @@ import {
   newArchiveJob,
   placeName,
 } from '../../../model/archive/spec.ts'
+import { partialSpecOf } from '../../../model/archive/suspended.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { checkBucketName, quote, volumesBucket } from '../../../model/names.ts'
 import { checkedCount } from '../../../model/replication/check-jobs.ts'
@@ -21,30 +31,32 @@ import type { ArchiveFiles } from '../../../ports/archive/files.ts'
 import type { ClusterStatus } from '../../../sdk/api/admin-types.ts'
 import { createPairedJob } from '../../jobs/create.ts'
 import { S3Connection } from '../../s3/connection.ts'
+import { noLocks } from '../directory/files.ts'
 import { s3ArchiveFiles } from '../files.ts'
 import { ownerFileName, writerOf } from '../owner.ts'
 import { probeStore } from '../probe.ts'
 import { changeSpec, type Operator, requireWritable } from './operator.ts'
-import type { ArchiveChange, NewArchive } from './types.ts'
+import { testDirectory } from './test-directory.ts'
+import type { ArchiveChange, NewArchive, NewDirectoryArchive } from './types.ts'
 
 const yearMs = 366 * 86_400_000
 const keepRulesMax = 16
 /** Few, because an operator waits. */
 const attempts = 4
+const noKey = 'a directory has no key and no certificate: leave them out'
 
 function invalid(message: string): never {
   throw new StoreError('INVALID_ARGUMENT', message)
 }
 
 /** Only those that are given. */
-function checkedSettings({
-  everyMs,
-  keep,
-  lockMs,
-  rate,
-  excluded,
-  rehearsalBytes,
-}: Partial<ArchiveSettings>): Partial<ArchiveSettings> {
+function checkedSettings(
+  { everyMs, keep, lockMs, rate, excluded, rehearsalBytes, awayMs }: Partial<ArchiveSettings>,
+  place: ArchivePlace,
+): Partial<ArchiveSettings> {
+  if (lockMs && isDirectory(place)) throw noLocks()
+  if (awayMs !== undefined && checkedCount(awayMs, 'awayMs', yearMs) > 0 && !isDirectory(place))
+    invalid('only a directory can be away: leave out --away')
   if (everyMs !== undefined && checkedCount(everyMs, 'everyMs', yearMs) > 0 && everyMs < 1000)
     invalid('the interval is too short: use at least 1s')
   if (rate !== undefined && checkedCount(rate, 'the rate') > 0 && rate < 1024)
@@ -61,7 +73,7 @@ function checkedSettings({
   if (excluded !== undefined && !Array.isArray(excluded)) invalid('the excluded buckets are not a list: give an array')
   for (const bucket of excluded ?? []) if (bucket !== volumesBucket) checkBucketName(bucket)
   return Object.fromEntries(
-    Object.entries({ everyMs, keep, lockMs, rate, excluded, rehearsalBytes }).filter(
+    Object.entries({ everyMs, keep, lockMs, rate, excluded, rehearsalBytes, awayMs }).filter(
       ([, value]) => value !== undefined,
     ),
   )
@@ -78,7 +90,7 @@ async function warnOfUnknownBuckets(
 
 export async function withFiles<T>(
   { env, signal }: Operator,
-  { place, credentials }: ArchiveAccess,
+  { place, credentials }: BucketAccess,
   use: (files: ArchiveFiles) => Promise<T>,
 ): Promise<T> {
   const connection = new S3Connection(env, { ...place, credentials, attempts })
@@ -91,7 +103,7 @@ export async function withFiles<T>(
 
 export async function testStore(
   { store, env, signal, onWarning }: Operator,
-  { place, credentials }: ArchiveAccess,
+  { place, credentials }: BucketAccess,
   { readOnly, lockMs }: Pick<ArchiveSpec, 'readOnly' | 'lockMs'>,
   claim: 'if free' | 'take over' = 'if free',
 ): Promise<void> {
@@ -117,26 +129,39 @@ export async function testStore(
   }
 }
 
-async function checkCluster({ store, signal }: Operator, name: string, { place, readOnly }: NewArchive): Promise<void> {
+async function refuseSamePlace({ store, signal }: Operator, place: ArchivePlace): Promise<void> {
+  for (const job of (await store.admin.jobs.list({ signal })).jobs) {
+    const other = partialSpecOf(job)
+    if (!other.place || !isSamePlace(other.place, place)) continue
+    const exists = `archive ${quote(job.name)} already exists at ${job.target}`
+    const another = isDirectory(place) ? 'an empty directory' : 'another bucket or prefix'
+    const orElse = other.readOnly ? ', or run "holdfast takeover" if this cluster replaces its writer' : ''
+    throw new StoreError('ALREADY_EXISTS', `${exists}: give ${another}${orElse}`)
+  }
+}
+
+async function checkCluster(operator: Operator, name: string, place: ArchivePlace, readOnly: boolean): Promise<void> {
+  const { store, signal } = operator
   const { clusterVersion, notices, archives = [] } = await store.admin.status({ signal })
-  if (clusterVersion < archiveVersion) {
-    const found = `the cluster runs version ${clusterVersion}, an archive needs ${archiveVersion}`
+  const [what, needed] = isDirectory(place)
+    ? ['an archive in a directory', directoryVersion]
+    : ['an archive', archiveVersion]
+  if (clusterVersion < needed) {
+    const found = `the cluster runs version ${clusterVersion}, ${what} needs ${needed}`
     throw new StoreError('INCOMPATIBLE_VERSION', `${found}: upgrade all nodes, then run "holdfast upgrade"`)
   }
-  const own = `${placeName(place)}/`
   for (const other of archives) {
     const exists = `archive ${quote(other.name)} already exists at ${other.target}`
     if (other.name === name)
       throw new StoreError('ALREADY_EXISTS', `${exists}: use "holdfast archive set", or give another --name`)
-    if (own !== `${other.target}/`) continue
-    const orElse = other.readOnly ? ', or run "holdfast takeover" if this cluster replaces its writer' : ''
-    throw new StoreError('ALREADY_EXISTS', `${exists}: give another bucket or prefix${orElse}`)
   }
+  // Only its test shows which disk is at a path.
+  if (!isDirectory(place)) await refuseSamePlace(operator, place)
   // A caller without the rights must not mark the store as this cluster's.
   await store.admin.jobs.secret(archiveJobName(name), { signal }).catch((error: unknown) => {
     if (asStoreError(error, 'add the archive').code !== 'NOT_FOUND') throw error
   })
-  if (readOnly !== true) requireExportedKey({ notices })
+  if (!readOnly) requireExportedKey({ notices })
 }
 
 export function requireExportedKey({ notices }: Pick<ClusterStatus, 'notices'>): void {
@@ -149,38 +174,61 @@ export function requireExportedKey({ notices }: Pick<ClusterStatus, 'notices'>):
   }
 }
 
-export async function addArchive(operator: Operator, given: NewArchive): Promise<Job> {
+function checkedAccess(given: NewArchive | NewDirectoryArchive): ArchiveAccess {
+  const { place, credentials } = (given ?? {}) as Partial<NewArchive>
+  if (typeof place === 'object' && place !== null && 'path' in place) {
+    if (credentials !== undefined) invalid(noKey)
+    return { place: parseDirectory(place.path) }
+  }
+  if (!place?.bucket) invalid('the archive has no place: give the origin and the bucket of a store, or a path')
+  const address = parseS3Url(`${place.origin}/${place.bucket}/${place.prefix ?? ''}`)
+  return { ...(given as NewArchive), place: { ...place, ...address } }
+}
+
+export async function addArchive(operator: Operator, given: NewArchive | NewDirectoryArchive): Promise<Job> {
   const { store, signal, name = archiveNameDefault } = operator
   if (!/^[a-z\d][\w.-]{0,62}$/i.test(name))
     invalid(`the name ${quote(name)} is not valid: use 1 to 63 letters, digits and "._-"`)
-  if (!given?.place?.bucket) invalid('the archive has no place: give the origin and the bucket of a store')
-  const { origin, bucket, prefix } = given.place
-  const archive = { ...given, place: { ...given.place, ...parseS3Url(`${origin}/${bucket}/${prefix ?? ''}`) } }
-  const [settings, readOnly] = [checkedSettings(archive), archive.readOnly === true]
+  let access = checkedAccess(given)
+  const [settings, readOnly] = [checkedSettings(given, access.place), given.readOnly === true]
   if (readOnly && Object.keys(settings).length > 0) invalid('a read-only archive has no settings: leave them out')
-  const job = newArchiveJob(name, archive, { ...settings, readOnly })
-  await checkCluster(operator, name, archive)
-  await testStore(operator, archive, archiveSpecOf(job))
+  const sharedFilesystem = 'sharedFilesystem' in given && given.sharedFilesystem === true
+  if (sharedFilesystem && !inDirectory(access))
+    invalid('only a directory has a filesystem: leave out --shared-filesystem')
+  await checkCluster(operator, name, access.place, readOnly)
+  if (inDirectory(access)) {
+    const { place } = await testDirectory(operator, {
+      place: access.place,
+      use: readOnly ? 'read' : 'write',
+      sharedFilesystem,
+    })
+    await refuseSamePlace(operator, place)
+    access = { place }
+  } else await testStore(operator, access, { readOnly, lockMs: settings.lockMs ?? 0 })
   await warnOfUnknownBuckets(operator, settings.excluded)
+  const job = newArchiveJob(name, access, { ...settings, readOnly })
   return createPairedJob(store, job, signal, '"holdfast archive status" shows whether it was added')
 }
 
 export async function changeArchive(operator: Operator, job: Job, change: ArchiveChange): Promise<void> {
   const { store, signal } = operator
   const { credentials, ca } = change
-  const settings = checkedSettings(change)
+  const before = archiveSpecOf(job)
+  const settings = checkedSettings(change, before.place)
   if (Object.keys(settings).length > 0) requireWritable(job)
   else if (credentials === undefined && ca === undefined)
     invalid('there is nothing to change: give a setting or a new key')
+  if (isDirectory(before.place) && (credentials ?? ca) !== undefined) invalid(noKey)
   const changed = (spec: ArchiveSpec): ArchiveSpec => ({
     ...spec,
     ...settings,
-    place: { ...spec.place, ca: ca ?? spec.place.ca },
+    place: { ...spec.place, ...(ca !== undefined && { ca }) },
   })
   if (credentials !== undefined || ca !== undefined || settings.lockMs) {
-    const spec = changed(archiveSpecOf(job))
-    const key = credentials ?? archiveAccessOf(job, await store.admin.jobs.secret(job, { signal })).credentials
-    await testStore(operator, { place: spec.place, credentials: key }, spec)
+    const spec = changed(before)
+    const secret = credentials ? JSON.stringify(credentials) : await store.admin.jobs.secret(job, { signal })
+    const access = archiveAccessOf({ name: job.name, spec: JSON.stringify(spec) }, secret)
+    if (!inDirectory(access)) await testStore(operator, access, spec)
   }
   await warnOfUnknownBuckets(operator, settings.excluded)
   await changeSpec(operator, job, changed, credentials && JSON.stringify(credentials))

@@ -1,6 +1,7 @@
 /** Asks the archiver to run a task, and waits for the result. Both are in the job, so they outlive elections and restarts. */
 
-import type { ArchiveTask } from '../../../model/archive/spec.ts'
+import { isDirectory } from '../../../model/archive/place.ts'
+import { archiveSpecOf, type ArchiveTask } from '../../../model/archive/spec.ts'
 import { type ArchiveState, archiveStateOf } from '../../../model/archive/state.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
@@ -11,6 +12,8 @@ import { changeSpec, type Operator } from './operator.ts'
 const pollMsMax = 1000
 /** An archiver starts sooner, and so does the one that takes over from it. */
 const unheldMsMax = 90_000
+/** An archiver notices sooner that a directory is back. */
+const absentMsMax = 15_000
 /** An election can fail an attempt. */
 const attemptsMax = 3
 
@@ -19,8 +22,15 @@ function requireActive({ name, paused }: Job): void {
     throw new StoreError('CONDITION_FAILED', `archive ${quote(name)} is paused: run "holdfast archive resume"`)
 }
 
-function unheld({ name, flows }: Job): StoreError {
-  const advice = 'read logs/archiver.log, or with separate nodes start "holdfast replicator --archive-dir DIR"'
+export const unheldAdvice =
+  'read logs/archiver.log, or with separate nodes start "holdfast replicator --archive-dir DIR"'
+
+function unheld(job: Job): StoreError {
+  const { name, flows, target } = job
+  const { place } = archiveSpecOf(job)
+  const advice = isDirectory(place)
+    ? (archiveStateOf(job).absence ?? `mount ${target} on a machine with a meta node`)
+    : unheldAdvice
   return new StoreError('UNAVAILABLE', `no archiver runs archive ${quote(name)}: ${flows[0]?.error || advice}`)
 }
 
@@ -53,7 +63,7 @@ export async function awaitTask(
       retryAfter(new StoreError(failure.code, failure.message), failure.count)
     }
     requireActive(job)
-    if (env.clock.monotonicMs() - heldMs > unheldMsMax) throw unheld(job)
+    if (env.clock.monotonicMs() - heldMs > (state.absence === undefined ? unheldMsMax : absentMsMax)) throw unheld(job)
     const progress = state.running?.[task]
     if (progress !== undefined) operator.onProgress?.(progress)
   }

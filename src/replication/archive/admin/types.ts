@@ -2,13 +2,17 @@
 
 import type { Credentials } from '../../../model/access/security.ts'
 import type { AffectedObject } from '../../../model/archive/points.ts'
-import type { ArchiveAccess, ArchiveSettings } from '../../../model/archive/spec.ts'
+import type { BucketAccess } from '../../../model/archive/place.ts'
+import type { ArchiveSettings } from '../../../model/archive/spec.ts'
 import type { ArchivePoint, Rehearsal } from '../../../model/archive/state.ts'
-import type { ArchiveStatus } from '../../../model/archive/status.ts'
+import type { ArchiveStatus, DirectoryStatus } from '../../../model/archive/status.ts'
 import type { WorkProgress } from '../../../model/tasks/progress.ts'
 import type { CallLimits } from '../../../sdk/api/call-limits.ts'
 
-export type { AffectedObject, ArchiveAccess, ArchivePoint, ArchiveSettings, ArchiveStatus, Rehearsal }
+export type { AffectedObject, ArchivePoint, ArchiveSettings, ArchiveStatus, DirectoryStatus, Rehearsal }
+
+/** The address and the key of an archive in an S3 store. */
+export type ArchiveAccess = BucketAccess
 
 export interface ArchiveOptions extends CallLimits {
   /** Default: `main`, or else the only archive. */
@@ -32,6 +36,13 @@ export interface NewArchive extends ArchiveAccess, Partial<ArchiveSettings> {
   readonly readOnly?: boolean
 }
 
+export interface NewDirectoryArchive extends Partial<ArchiveSettings>, Pick<NewArchive, 'readOnly'> {
+  /** An absolute path on at least one machine with an archiver. */
+  readonly place: { readonly path: string }
+  /** Allows a directory on the root filesystem, or on one that also holds data of the cluster. */
+  readonly sharedFilesystem?: boolean | undefined
+}
+
 export interface ArchiveChange extends Partial<ArchiveSettings> {
   readonly credentials?: Credentials | undefined
   /** PEM text. */
@@ -48,7 +59,7 @@ export interface ArchivePoints {
 /** All but `status` need an administrator. */
 export interface Archives {
   /** Tests the store first. CONDITION_FAILED until the master key is exported. */
-  add(archive: NewArchive, options?: ArchiveOptions): Promise<ArchiveStatus>
+  add(archive: NewArchive | NewDirectoryArchive, options?: ArchiveOptions): Promise<ArchiveStatus>
   /** Tests a new key, CA or lock first. */
   set(change: ArchiveChange, options?: ArchiveOptions): Promise<ArchiveStatus>
   /** The point may be partial. */

@@ -1,7 +1,7 @@
 /**
  * The archive's first point, restore and next point, against restic with the same files and store.
  *
- * Usage: npm run bench -- archive [--part 64m,16k,change,volume] [--tool holdfast,restic] [--rounds 3] [--objects 1000000] [--keep DIR]
+ * Usage: npm run bench -- archive [--part 64m,16k,change,volume] [--tool holdfast,restic] [--store s3|directory] [--scale 1] [--rounds 3] [--objects 1000000] [--keep DIR]
  * bench/README.md describes the method.
  */
 
@@ -32,6 +32,8 @@ const { values } = parseArgs({
   options: {
     part: { type: 'string', default: '64m,16k,change,volume' },
     tool: { type: 'string', default: 'holdfast,restic' },
+    store: { type: 'string', default: 's3' },
+    scale: { type: 'string', default: '1' },
     rounds: { type: 'string', default: '3' },
     objects: { type: 'string', default: '1000000' },
     keep: { type: 'string' },
@@ -41,7 +43,12 @@ const parts = wordsOf('--part', values.part, ['64m', '16k', 'change', 'volume'])
 const tools = wordsOf('--tool', values.tool, ['holdfast', 'restic'])
 const rounds = countOf('--rounds', values.rounds)
 const objects = countOf('--objects', values.objects)
-const missing = ['minio', 'restic'].find((program) => !isOnPath(program))
+const isDirectory = values.store === 'directory'
+if (!isDirectory && values.store !== 's3') throw new StoreError('USAGE', '--store is s3 or directory')
+const scale = Number(values.scale)
+if (!(scale > 0)) throw new StoreError('USAGE', '--scale is a number above 0')
+for (const set of Object.values(sets)) set.count = Math.ceil(set.count * scale)
+const missing = [...(isDirectory ? [] : ['minio']), 'restic'].find((program) => !isOnPath(program))
 if (missing !== undefined) throw new StoreError('USAGE', `${missing} is not installed`)
 
 /** For each figure and tool, the value of each round. */
@@ -77,9 +84,10 @@ async function each(
   await Promise.all(Array.from({ length: width }, worker))
 }
 
-/** Runs `work` with an empty MinIO. */
+/** Runs `work` with an empty MinIO, or an empty directory. */
 function atSite(directory: string, work: (site: Site) => Promise<void>): Promise<void> {
   return alone(directory, async () => {
+    if (isDirectory) return work(new Site(undefined, 'site', directory))
     const store = await startMinio(join(directory, 'minio'), 1)
     await new Client(store).makeBucket()
     await work(new Site(store, 'site', directory))
@@ -219,5 +227,7 @@ await runInScratch(tmpdir(), async (scratch) => {
     ...[...tools].map((tool) => (byTool[tool] ? String(rounded(median(byTool[tool]), 2)) : '-')),
   ])
   process.stdout.write(`${table(['', ...tools], rows, [...tools])}\n`)
-  say(`results in ${writeResults('archive', { ...circumstances(), sets, objects, results })}`)
+  say(
+    `results in ${writeResults(isDirectory ? 'archive-directory' : 'archive', { ...circumstances(), sets, objects, results })}`,
+  )
 })

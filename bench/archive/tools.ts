@@ -1,7 +1,7 @@
-/** The two programs that the benchmark compares, each with a prefix of its own in one S3 store. */
+/** The two programs that the benchmark compares, each with a prefix of its own in one S3 store, or with a directory. */
 
 import { spawn } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, type Store } from '../../src/main/index.ts'
 import { archiveStateOf, type ArchiveState } from '../../src/model/archive/state.ts'
@@ -17,21 +17,27 @@ export type Figures = Record<string, number>
 
 export class Site {
   readonly url: string
-  readonly #store: S3Access
+  readonly #store: S3Access | undefined
   readonly #prefix: string
   readonly #home: string
 
-  constructor(store: S3Access, prefix: string, home: string) {
-    this.url = `http://${store.endpoints[0]}${bucketPath}/${prefix}`
+  /** Without a store, it is a folder in `home`. */
+  constructor(store: S3Access | undefined, prefix: string, home: string) {
+    this.url = store ? `http://${store.endpoints[0]}${bucketPath}/${prefix}` : join(home, prefix)
+    if (store === undefined) mkdirSync(this.url, { recursive: true })
     this.#store = store
     this.#prefix = prefix
     this.#home = home
   }
 
+  get addFlags(): string[] {
+    return ['--to', this.url, ...(this.#store ? [] : ['--shared-filesystem'])]
+  }
+
   /** Times a whole command. */
   async run(program: string, ...args: string[]): Promise<{ s: number; MiB: number }> {
-    const key = { AWS_ACCESS_KEY_ID: this.#store.accessKeyId, AWS_SECRET_ACCESS_KEY: this.#store.secretAccessKey }
-    const restic = { RESTIC_REPOSITORY: `s3:${this.url}`, RESTIC_PASSWORD: 'bench' }
+    const key = { AWS_ACCESS_KEY_ID: this.#store?.accessKeyId, AWS_SECRET_ACCESS_KEY: this.#store?.secretAccessKey }
+    const restic = { RESTIC_REPOSITORY: this.#store ? `s3:${this.url}` : this.url, RESTIC_PASSWORD: 'bench' }
     const env = { PATH: process.env['PATH'], HOME: this.#home, TMPDIR: this.#home, ...key, ...restic }
     const startMs = nowMs()
     const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'], env })
@@ -44,6 +50,10 @@ export class Site {
 
   /** As the store lists them. */
   async storedBytes(): Promise<number> {
+    if (this.#store === undefined) {
+      const files = readdirSync(this.url, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile())
+      return files.reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0)
+    }
     let bytes = 0
     for (let after: string | undefined = ''; after !== undefined; ) {
       const query = `list-type=2&prefix=${this.#prefix}%2F&start-after=${encodeURIComponent(after)}`
@@ -97,7 +107,7 @@ export class Server {
   async firstPoint(site: Site): Promise<Figures> {
     if (!existsSync(this.keyFile)) await this.cli(site, 'master-key', 'export', this.keyFile)
     await this.untilIdle()
-    const setup = await this.cli(site, 'archive', 'add', '--to', site.url)
+    const setup = await this.cli(site, 'archive', 'add', ...site.addFlags)
     const [startMs, cpuBefore] = [nowMs(), cpuOf(familyOf(this.machine.pid))]
     for (let state: ArchiveState = {}; state.newestComplete === undefined; await pause(100)) {
       const { jobs } = await this.store.admin.jobs.list()

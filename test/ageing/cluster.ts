@@ -39,6 +39,8 @@ export interface Shape {
   readonly single: boolean
   /** Each machine has a second disk, so that three of them hold stripes of 4+2. */
   readonly stripes: boolean
+  /** The archive is in a directory, and not in a bucket. */
+  readonly directory: boolean
   readonly sizes: Sizes
 }
 

@@ -14,8 +14,9 @@ import { ageingNeeds, namespaceFlags } from './namespace.ts'
 import { Ageing, type Settings } from './run.ts'
 import { Tally } from './tally.ts'
 
-const usage = `Usage: npm run ageing -- [--minutes 60] [--machines 1|3] [--single] [--small] [--stripes] [--seed N] [--rate N]
+const usage = `Usage: npm run ageing -- [--minutes 60] [--machines 1|3] [--single] [--small] [--stripes] [--directory] [--seed N] [--rate N]
 --small stores less data. --stripes adds a bucket with 4+2, and needs three machines.
+--directory keeps the archive on a disk that comes and goes.
 --rate is the most operations a second. With --minutes 0, the load ends as soon as each event has happened a few times.`
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
@@ -27,6 +28,7 @@ function readArguments(): Settings {
       single: { type: 'boolean', default: false },
       small: { type: 'boolean', default: false },
       stripes: { type: 'boolean', default: false },
+      directory: { type: 'boolean', default: false },
       seed: { type: 'string', default: String(randomInt(1_000_000)) },
       rate: { type: 'string' },
     },
@@ -38,6 +40,7 @@ function readArguments(): Settings {
     machines: Number(values.machines),
     single: values.single,
     stripes: values.stripes,
+    directory: values.directory,
     sizes: values.small ? sizes.small : sizes.normal,
     seed: Math.floor(numberOf('seed', values.seed, 0, 2 ** 32 - 1)),
     // A lower rate would not bring the required events.

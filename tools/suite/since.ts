@@ -69,6 +69,7 @@ export const rows: Readonly<Record<string, Row>> = {
   'src/model': row('clients server', ['plain'], olderReleases),
   'src/ports': row('server', ['plain', 'recovery']),
   'src/replication': row('replication migration drills/lose-site', ['sites', 'migration']),
+  'src/replication/archive': row('archive', ['archive']),
   'src/sdk': row('clients lost-replies erasure volumes undo', ['plain', 'erasure', 'partitions', 'space', 'undo']),
   'src/server': row(`${servers} meta-damage stale-metadata backups restore`, ['recovery', 'growth']),
   'src/server/address': row('address endpoint/address-setting'),

@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { markerName } from '../../../src/core/archive/names.ts'
+import { directoryTestMs } from '../../../src/model/archive/directory-test.ts'
 import type { ArchiveSettings } from '../../../src/model/archive/spec.ts'
 import type { ArchiveStatus } from '../../../src/model/archive/status.ts'
 import type { Site } from '../../../src/sim/archive/site.ts'
@@ -16,6 +17,13 @@ async function add(clusters: Clusters, name: string, settings: Partial<ArchiveSe
   mountPoint.unmount()
   mountPoint.mount(s3.createBucket(name))
   await clusters.archivesOf(original).add({ place: { path: mountPoint.path }, ...settings }, { name })
+}
+
+/** One machine cannot confirm a leap by itself. */
+async function passDays(clusters: Clusters, days: number): Promise<void> {
+  clusters.leap(days * dayMs)
+  await clusters.sleep(3000)
+  await clusters.original.store.admin.confirmClock()
 }
 
 async function codesOf({ store }: Site): Promise<string[]> {
@@ -52,7 +60,7 @@ describe('an archive in a directory', () => {
       const spec = JSON.stringify({ place: { path: mountPoint.path }, use: 'write' })
       const job = { kind: 'archive-test', name: 'left', bucket: '', target: '', spec, state: '{}', flows: [] } as const
       await original.store.admin.jobs.create(job)
-      clusters.leap(dayMs)
+      await clusters.sleep(directoryTestMs + 1000)
       const disk = s3.createBucket('usb')
       mountPoint.mount(disk)
       originalsArchiver.start()
@@ -69,7 +77,7 @@ describe('an archive in a directory', () => {
       await clusters.makePoint()
       mountPoint.before = (call, name) =>
         void (call === 'rename' && name.startsWith('tables/') && mountPoint.unmount('empty'))
-      await original.store.put('photos', 'a', new Uint8Array(100))
+      await original.store.put('photos', 'a', new Uint8Array(100), { replicas: 1 })
       expect((await failureOf(clusters.makePoint())).message).to.include('mount its disk or share')
       expect(await statusOf(clusters, 'nas')).to.include({ state: 'waiting', lost: null, damagedFiles: 0 })
       expect([await codesOf(original), mountPoint.filesOf(mountPoint.beneath)]).to.eql([['ARCHIVE_FAILING'], []])
@@ -112,9 +120,9 @@ describe('an archive in a directory', () => {
       await clusters.sleep(40_000)
       expect(await states()).to.eql(['idle', 'absent'])
       expect((await statusOf(clusters, 'usb1')).point?.sequence).to.equal(first.sequence + 1)
-      clusters.leap(13 * dayMs)
+      await passDays(clusters, 13)
       expect((await statusOf(clusters, 'usb2')).late).to.equal(false)
-      clusters.leap(2 * dayMs)
+      await passDays(clusters, 2)
       expect((await statusOf(clusters, 'usb2')).late).to.equal(true)
     }),
   )
@@ -142,7 +150,7 @@ describe('an archive in a directory', () => {
       await add(clusters, 'old', { awayMs: dayMs })
       await clusters.sleep(5000)
       await add(clusters, 'vault', { awayMs: 2 * dayMs })
-      await original.store.put('photos', 'a', new Uint8Array(100).fill(1))
+      await original.store.put('photos', 'a', new Uint8Array(100).fill(1), { replicas: 1 })
       const { id } = (await clusters.archivesOf(original).run({ name: 'vault', wait: true }))!
       swapTo('old')
       await clusters.restore(id, { place: { path: mountPoint.path } })
@@ -155,6 +163,7 @@ describe('an archive in a directory', () => {
       const steps = (await clusters.takeOver()).filter((step) => step.includes(' archive '))
       expect(steps.map((step) => step.split(':')[0])).to.eql(['done archive vault', 'left archive old'])
       swapTo('old')
+      await restored.store.admin.confirmClock()
       await clusters.takeOver()
       const archives = await clusters.archivesOf(restored).status()
       expect(archives.map(({ name, settings }) => [name, settings.awayMs])).to.eql([

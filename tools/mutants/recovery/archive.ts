@@ -12,8 +12,63 @@ const restores = tests('prune/restores')
 const owner = 'replication/archive/owner.js'
 const holds = 'replication/takeover/holds.js'
 const retention = 'core/archive/retention.js'
+const directory = 'replication/archive/directory/files.js'
+const directoryFiles = tests('directory/files')
+const directoryJob = tests('directory/job')
+
+const inDirectory: readonly Mutant[] = [
+  mutant('archive rule 14: a put does not look for the marker', directory, directoryFiles, [
+    'await requireMarker(directory, this.#place);\n            await putFile(',
+    'await putFile(',
+  ]),
+  mutant('archive rule 14: any marker will do', 'replication/archive/directory/marker.js', directoryFiles, [
+    'idIn(start) === id',
+    'true',
+  ]),
+  mutant(
+    'archive rule 14: an empty mount point passes the test',
+    'replication/archive/directory/probe.js',
+    directoryFiles,
+    ['await checkLocation(directory, probe)', ''],
+  ),
+  mutant('archive rule 14: an abandoned test runs', 'replication/archive/directory/test-runner.js', directoryJob, [
+    'await isAbandoned(run)',
+    'false',
+  ]),
+  mutant('archive rule 15: a listing needs no marker', directory, directoryFiles, [
+    'await requireMarker(directory, this.#place);\n            return found;',
+    'return found;',
+  ]),
+  mutant('archive rule 15: a file is missing without the marker', directory, directoryFiles, [
+    'await requireMarker(directory, this.#place);\n                if (found',
+    'if (found',
+  ]),
+  mutant('archive rule 15: a restored cluster reads any disk', 'archive/restore/source-job.js', directoryJob, [
+    'id: markerId, knownFile: pointName(point.id)',
+    "knownFile: 'holdfast-archive'",
+  ]),
+  mutant('archive rule 16: a put needs no lease', directory, tests('directory/contract'), ['await confirm?.()', '']),
+  mutant('archive rule 16: a temporary file is removed at once', directory, directoryFiles, ['> temporaryMs', '>= 0']),
+  mutant('archive rule 17: an archiver keeps the job without the disk', 'replication/jobs/worker.js', directoryJob, [
+    'await this.#declines()',
+    'false',
+  ]),
+  mutant('archive rule 18: a hung call waits for good', 'drivers/archive/directory/child.js', tests('directory/hung'), [
+    'processClock, limitMs,',
+    'processClock, 1e9,',
+  ]),
+  mutant('archive rule 19: a disk may stay away for good', 'core/archive/status.js', directoryJob, [
+    'Math.max(awayMs, everyMs',
+    'Math.max(awayMs * 1e6, everyMs',
+  ]),
+  mutant('archive rule 19: a disk that returns gets no point', 'core/archive/schedule.js', directoryJob, [
+    "state.hasReturned && task === 'point'",
+    'false',
+  ]),
+]
 
 export const archive: readonly Mutant[] = [
+  ...inDirectory,
   mutant('archive rule 2: a file opens under any name', 'core/archive/names.js', tests('store/points'), [
     '`holdfast archive file ${name}`',
     '`holdfast archive file`',

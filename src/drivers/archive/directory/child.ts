@@ -86,7 +86,9 @@ export class DirectoryChild {
     const { port } = this.#server.address() as AddressInfo
     const program = fileURLToPath(new URL('program.js', import.meta.url))
     const args = ['--v8-pool-size=1', program, String(port)]
-    this.#child = startChild(process.execPath, args, { [secretVariable]: this.#secret })
+    // The keys and the memory tuning of this process are not for the child.
+    const env = { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'], [secretVariable]: this.#secret }
+    this.#child = startChild(process.execPath, args, env)
     return (await this.#child.ended).output.trim()
   }
 

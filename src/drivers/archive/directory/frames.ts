@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import type { ByteRange } from '../../../ports/archive/files.ts'
 
 /** It holds two random halves. The child sends the first and expects the second, because any user can connect to a port. */
-export const secretVariable = 'HOLDFAST_DIRECTORY_SECRET'
+export const secretVariable = 'DIRECTORY_SECRET'
 export const proofBytes = 32
 const headBytes = 8
 

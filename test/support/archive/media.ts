@@ -67,10 +67,12 @@ async function exfat(path: string): Promise<Medium> {
   let pull = async (): Promise<void> => undefined
   const mount = async (): Promise<void> => {
     const device = await run('losetup', '--find', '--show', image)
-    // A device that is in use is detached when its last user ends.
-    pull = await mountFuse(path, ['mount.exfat-fuse', '-d', device, path]).finally(async () => {
+    try {
+      pull = await mountFuse(path, ['mount.exfat-fuse', '-d', device, path])
+    } finally {
+      // A device that is in use is detached when its last user ends.
       await run('losetup', '--detach', device)
-    })
+    }
   }
   await mount()
   return { mount, pull: () => pull(), remove: () => pull() }

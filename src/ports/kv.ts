@@ -39,6 +39,28 @@ export interface KvEntry {
   readonly value: Uint8Array
 }
 
+/** One write of a key. */
+export interface KvWrite {
+  readonly key: Uint8Array
+  /** Undefined for a delete. */
+  readonly value: Uint8Array | undefined
+  /** Higher for a later write. Above 0. */
+  readonly sequence: number
+  readonly table: number
+  readonly block: number
+}
+
+/**
+ * Reads the sorted files of a store without opening it, so it takes no lock and changes nothing. The store may be damaged,
+ * or open in another process. What cannot be read is left out, and so are the writes since the last flush.
+ */
+export interface KvTableFiles {
+  /** In any order, with replaced writes. Each batch is from one file. */
+  writes(): AsyncIterable<readonly KvWrite[]>
+  /** Reads the writes of one block again. */
+  writesAt(place: Pick<KvWrite, 'table' | 'block'>): Promise<readonly KvWrite[]>
+}
+
 /** A consistent view; must be closed. */
 export interface KvSnapshot {
   /** Snapshots of one generation share the memory that they keep in use. Each generation keeps up to two write buffers. */

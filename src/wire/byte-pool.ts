@@ -8,7 +8,7 @@
 
 /** Smaller pieces are left to the allocator. */
 const smallestBytes = 16 * 1024
-const largestBytes = 1024 * 1024
+const largestBytesDefault = 1024 * 1024
 
 /** Allocates `size` bytes, uninitialized where the platform allows. The caller must overwrite all of them. */
 export const allocateUninitialized: (size: number) => Uint8Array =
@@ -34,19 +34,21 @@ interface Pooled {
 
 export class BytePool {
   readonly #keptBytesMax: number
+  readonly #largestBytes: number
   /** Indexed by log2 of the buffer size. */
   readonly #free: FreeList[] = []
   readonly #freeAligned: FreeList[] = []
   readonly #own = new WeakMap<ArrayBufferLike, Pooled>()
   #keptBytes = 0
 
-  constructor(keptBytesMax: number) {
+  constructor(keptBytesMax: number, largestBytes: number = largestBytesDefault) {
+    this.#largestBytes = largestBytes
     this.#keptBytesMax = keptBytesMax
   }
 
   /** Returns `length` uninitialized bytes. */
   take(length: number): Uint8Array {
-    if (length < smallestBytes || length > largestBytes) return allocateUninitialized(length)
+    if (length < smallestBytes || length > this.#largestBytes) return allocateUninitialized(length)
     return this.#take(length, this.#free, allocateUninitialized)
   }
 

@@ -185,6 +185,8 @@ export const runbooks: readonly Runbook[] = [
       (pattern): Runbook => [pattern, { by: 'test/long/migration/migrate.test.ts' }],
     ),
   ),
+  ['export --from **', { by: 'test/long/export/judges.test.ts' }],
+  ...['export', 'export **'].map((pattern): Runbook => [pattern, { by: 'test/real/export.test.ts' }]),
   ['bench repair', { by: 'test/long/repair/bench-repair.test.ts' }],
   ...['env', 'env **'].map((pattern): Runbook => [pattern, { by: 'test/long/install/client-recipes.test.ts' }]),
   ['server', { by: 'test/real/server.test.ts' }],

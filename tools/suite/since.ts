@@ -51,10 +51,12 @@ export const rows: Readonly<Record<string, Row>> = {
   'src/drivers/archive': row('archive'),
   'src/drivers/erasure': row('erasure', ['erasure']),
   'src/drivers/leveldb': row('ageing metadata meta-damage backups engine'),
+  'src/export': row('export ageing', ['recovery']),
   'src/gateway': row('s3 clients endpoint/gateway-readiness endpoint/gateway-status endpoint/public-url'),
   'src/gateway/nbd': row('volumes drills/kill-volume-gateway'),
   'src/main': row(`${servers} security enrollment install/logs install/up install/install-guide`, [], ['demo']),
   'src/main/archiver': row('archive'),
+  'src/main/export': row('export'),
   'src/main/service': row('package install/install-server install/systemd-setup'),
   'src/meta': row(metadata, ['plain', 'partitions', 'members', 'recovery'], olderReleases),
   'src/meta/control': row('repair erasure space undo disks replacement', [

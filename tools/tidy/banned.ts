@@ -9,7 +9,19 @@ import { isNodeException } from './layers.ts'
 import { codeOnly, type Finding, lineAt, type SourceFile } from './source.ts'
 
 /** Folders whose code may do I/O only through ports. */
-const pureFolders = ['base', 'model', 'core', 'ports', 'telemetry', 'meta', 'storage', 'sdk', 'sim', 'drills'] as const
+const pureFolders = [
+  'base',
+  'model',
+  'core',
+  'ports',
+  'telemetry',
+  'meta',
+  'storage',
+  'sdk',
+  'sim',
+  'drills',
+  'export',
+] as const
 
 /** Globals that are not allowed there, with what to use instead. */
 const bannedGlobals: Readonly<Record<string, string>> = {

@@ -50,7 +50,16 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'cert',
     'token',
   ],
-  'Back up and recover:': ['archive', 'backup', 'restore', 'takeover', 'master-key', 'deletes', 'replication'],
+  'Back up and recover:': [
+    'archive',
+    'backup',
+    'restore',
+    'export',
+    'takeover',
+    'master-key',
+    'deletes',
+    'replication',
+  ],
   'Test and measure:': ['drill', 'bench'],
   'Set up and learn:': ['apply', 'migrate', 'env', 'profile', 'completion', 'help'],
 }

@@ -341,6 +341,11 @@ export async function followManifest(directory: string, name: string, files: Fil
   }
 }
 
+/** Call it before verifying the blocks of a table of this size. */
+export async function prepareChecksums(tableBytes: number): Promise<void> {
+  if (tableBytes > turnBytes) blockCrc = (await nativeCrc32c()) ?? crc32c
+}
+
 /** Checks a table, its data only when that is no longer than `dataBytesLeft`. */
 export async function checkTableFile(
   path: string,
@@ -351,7 +356,7 @@ export async function checkTableFile(
   try {
     const { size } = await file.stat()
     const whole = size <= dataBytesLeft
-    if (size > turnBytes) blockCrc = (await nativeCrc32c()) ?? crc32c
+    await prepareChecksums(size)
     const all = whole ? await file.readFile() : undefined
     const read: ReadAt = async (offset, length) => {
       const bytes = all?.subarray(offset, offset + length) ?? Buffer.alloc(length)

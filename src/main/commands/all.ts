@@ -6,6 +6,7 @@ import { addCertCommands } from '../certs/cert-commands.ts'
 import { addMasterKeyCommands } from '../master-key/commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
 import { addDrillCommand } from '../drill/command.ts'
+import { addExportCommand } from '../export/command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addServerCommand } from '../server/command.ts'
 import { addServiceCommands } from '../service/clients.ts'
@@ -21,6 +22,7 @@ export function addMainCommands(program: Command, surroundings: Surroundings): v
   addShareCommand(program, surroundings)
   addEnvCommand(program, surroundings)
   addBackupCommands(program, surroundings)
+  addExportCommand(program, surroundings)
   addCertCommands(program, surroundings)
   addMasterKeyCommands(program, surroundings)
   addBenchRepair(program, surroundings)

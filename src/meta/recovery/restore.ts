@@ -138,7 +138,11 @@ export async function restoreDirectory<Member extends FirstMember>(
   return { member, node: identity.node, clusterId: identity.clusterId, clusterIncarnation: identity.clusterIncarnation }
 }
 
-export async function withStore<T>(stores: NodeStores, name: string, use: (kv: Kv) => Promise<T>): Promise<T> {
+export async function withStore<T>(
+  stores: Pick<NodeStores, 'kv'>,
+  name: string,
+  use: (kv: Kv) => Promise<T>,
+): Promise<T> {
   const kv = await stores.kv.open(name)
   try {
     return await use(kv)

@@ -13,3 +13,8 @@ export function copyCommand(dir: string, source: string): string {
   const [data, key] = [shellWord(`${dir}/copy`), shellWord(`${dir}/security/master.key`)]
   return `holdfast restore ${shellWord(source)} --copy --replay on --data ${data} --master-key-file ${key}`
 }
+
+/** The way out when no restore is possible. It completes a sentence. */
+export function exportAdvice(disks: readonly string[]): string {
+  return `"holdfast export --disk ${disks.map(shellWord).join(' ')} --into DIR" copies the objects out as files`
+}

@@ -68,14 +68,14 @@ interface Start extends BackupPosition {
 }
 
 export class FurthestState {
-  readonly #stores: NodeStores
+  readonly #stores: Pick<NodeStores, 'kv'>
   readonly #hasher: Hasher
   readonly #sources: Sources
   readonly #namedJournal: StoredJournal | undefined
   /** One line for each disk or file that could not be used. */
   readonly skipped: string[]
 
-  constructor(stores: NodeStores, hasher: Hasher, sources: Sources) {
+  constructor(stores: Pick<NodeStores, 'kv'>, hasher: Hasher, sources: Sources) {
     const { survey, directory, named } = sources
     this.#stores = stores
     this.#hasher = hasher

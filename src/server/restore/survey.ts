@@ -26,8 +26,8 @@ export function faultOf(error: unknown): string {
   return message.replace(/^read the backup: |[:;] (use another one|remove this|restore the directory).*$/g, '')
 }
 
-/** Throws INCOMPATIBLE_VERSION if a newer release wrote a disk. */
-export async function surveyDisks(disks: readonly BackupDisk[]): Promise<Survey> {
+/** Throws INCOMPATIBLE_VERSION if a newer release wrote a disk. `mayLackIdentity`: the caller knows that each is a disk. */
+export async function surveyDisks(disks: readonly BackupDisk[], mayLackIdentity = false): Promise<Survey> {
   const clusters = new Map<string, string>()
   const backups: StoredBackup[] = []
   const journals: StoredJournal[] = []
@@ -37,7 +37,8 @@ export async function surveyDisks(disks: readonly BackupDisk[]): Promise<Survey>
     const { path } = disk
     try {
       const identity = await disk.identity()
-      if (identity === undefined) skipped.push(`${path} has no identity file: it is empty or not mounted`)
+      if (identity === undefined && !mayLackIdentity)
+        skipped.push(`${path} has no identity file: it is empty or not mounted`)
       if (identity?.clusterId !== undefined) clusters.set(identity.clusterId, path)
       seen = Math.max(seen, identity?.clusterIncarnation ?? 1)
     } catch (error) {

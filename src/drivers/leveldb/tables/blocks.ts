@@ -1,6 +1,6 @@
 /** Searches the verified blocks of a LevelDB table (its doc/table_format.md). */
 
-import { emptyBytes } from '../../../base/bytes.ts'
+import { copyBytes, emptyBytes } from '../../../base/bytes.ts'
 import { keyTagBytes } from '../check.ts'
 
 export interface BlockEntry {
@@ -61,6 +61,16 @@ export class BlockSearch {
       this.#compareNext(block, emptyBytes)
       visit(this.#key.subarray(0, this.#keyLength), this.#sequence())
     }
+  }
+
+  /** Each entry with a copy of its key. The value is a view of the block, and undefined for a delete. */
+  entries(block: Uint8Array): { key: Uint8Array; value: Uint8Array | undefined; sequence: number }[] {
+    const entries: ReturnType<BlockSearch['entries']> = []
+    this.forEach(block, (key, sequence) => {
+      const value = this.#key[this.#keyLength] === 0 ? undefined : block.subarray(this.#valueAt, this.#at)
+      entries.push({ key: copyBytes(key), value, sequence })
+    })
+    return entries
   }
 
   #sequence(): number {

@@ -15,8 +15,8 @@ import { nodeCrypto } from '../../../drivers/system/crypto.ts'
 import { wrongMasterKey } from '../../../meta/state/key-check.ts'
 import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 import { addressOf } from '../../../model/address.ts'
-import { StoreError } from '../../../model/errors.ts'
-import { copyCommand } from '../../../model/history/restore-commands.ts'
+import { isStoreError, StoreError } from '../../../model/errors.ts'
+import { copyCommand, exportAdvice } from '../../../model/history/restore-commands.ts'
 import { MachineFiles } from '../../../server/enrollment/files.ts'
 import type { NamedSource } from '../../../server/restore/furthest-state.ts'
 import { type RestoredMachine, restoreMachine } from '../../../server/restore/restore-machine.ts'
@@ -52,12 +52,24 @@ interface Restore {
   readonly layoutOf: (own: MachineRecord | undefined) => Promise<Layout>
 }
 
-function checkMasterKey(masterKeys: readonly Uint8Array[], access: AccessRecord): void {
+function checkMasterKey(masterKeys: readonly Uint8Array[], access: AccessRecord, disks: readonly string[]): void {
   const checks = masterKeys.map((key) => masterKeyCheck(nodeCrypto, key))
   if (openingKeys(access).some((check) => checks.includes(check))) return
-  const ifLost =
+  const older =
     'name a backup from before its rotation with --backup, and add --replay off, which loses all later changes'
+  const ifLost = `${exportAdvice(disks)}, except the encrypted ones. After that, you can ${older}`
   throw wrongMasterKey(checks[0] ?? '', access.masterKeyCheck, ifLost, 'that key with --master-key-file')
+}
+
+/** A disk that cannot be written may be failing, so its objects should be saved before any repair. */
+function checkDisks({ disks, state, layout }: CheckedStart): void {
+  try {
+    ownersOf(disks, state.current.disks)
+  } catch (error) {
+    if (!isStoreError(error) || !disks.some((disk) => disk.state === 'used' && disk.problem !== undefined)) throw error
+    const advice = `Without any write to a disk, ${exportAdvice(layout.settings.disks)}`
+    throw new StoreError(error.code, `${error.message}. ${advice}`, { outcome: 'definite' })
+  }
 }
 
 async function restoreDirectory(
@@ -79,7 +91,7 @@ async function restoreDirectory(
       masterKeys,
       onWork: reporter.count,
       laterMembers: before?.assignment.members,
-      checkAccess: (access) => checkMasterKey(masterKeys, access),
+      checkAccess: (access) => checkMasterKey(masterKeys, access, disks),
       memberOf: async (own) => {
         const { settings, addresses } = await layoutOf(own)
         // Members that joined after the restored state have ids that it does not know.
@@ -152,11 +164,13 @@ export async function restoreCluster(start: Start, environment: NodeJS.ProcessEn
   const checked = await checkStart(values, environment)
   if (checked.state.current.unfinished === 'archive') throw interrupted(dir, 'archive')
   becomeOwner(join(dir, 'security'))
-  ownersOf(checked.disks, checked.state.current.disks)
+  checkDisks(checked)
   // After a rotation, either the given key or the machine's own may be the newer one.
   const masterKeys = [...checked.masterKeys, ...new MachineFiles(enrollmentEnv(dir)).readMasterKeys()]
   if (masterKeys.length === 0) {
-    throw new StoreError('USAGE', `--restore needs the master key: give --master-key-file or ${masterKeyVariable}`)
+    const ifLost = `If it is lost, ${exportAdvice(checked.layout.settings.disks)}, except the encrypted ones`
+    const problem = `--restore needs the master key: give --master-key-file or ${masterKeyVariable}`
+    throw new StoreError('USAGE', `${problem}. ${ifLost}`)
   }
   let layout: Promise<Layout> | undefined
   const layoutOf: Restore['layoutOf'] = (own) =>

@@ -1,0 +1,161 @@
+/**
+ * The chunks on bare disks. Any copy with the manifest's length and root serves, wherever the metadata expects it.
+ *
+ * Invariants: no disk is written or locked. No byte is returned unless the whole chunk matches its root.
+ */
+
+import { readAhead } from '../../archive/store/read-ahead.ts'
+import { Semaphore } from '../../base/async/semaphore.ts'
+import type { Sum } from '../../core/chunk/sums.ts'
+import { plainKernel } from '../../core/erasure/field.ts'
+import { recordsOf } from '../../core/meta/history/read.ts'
+import { keys } from '../../core/meta/schema/keys.ts'
+import { diskRecord, nodeRecord, type PageChunk, rawChunkRecord } from '../../core/meta/schema/records.ts'
+import { StoreError } from '../../model/errors.ts'
+import { formatChunkId } from '../../model/ids.ts'
+import type { Kv } from '../../ports/kv.ts'
+import { throwIfAborted } from '../../sdk/call/scope.ts'
+import { chunkMemory } from '../chunk-memory.ts'
+import type { BareDisk, ChunkSource, ExportEnv } from '../types.ts'
+import { Catalog } from './catalog.ts'
+import { CopyReader, matchesRoot, type Salvaged } from './copies.ts'
+import { DiskSearch } from './search.ts'
+import { decodeBlocks, stripeOf } from './stripes.ts'
+
+/** Each holds one table of its index in memory. */
+const indexesAtOnce = 4
+const logsAtOnce = 16
+
+export class DiskSource implements ChunkSource {
+  readonly #env: ExportEnv
+  readonly #kv: Kv
+  readonly #sum: Sum
+  readonly #catalog: Catalog
+  readonly #disks: readonly DiskSearch[]
+  readonly #copies: CopyReader
+  /** A decode holds all members of its stripe. */
+  readonly #decoding = new Semaphore(1)
+
+  private constructor(env: ExportEnv, kv: Kv, disks: readonly BareDisk[]) {
+    this.#env = env
+    this.#kv = kv
+    this.#sum = (bytes, out, at) => env.hasher.sumInto(bytes, out, at)
+    this.#catalog = new Catalog(kv)
+    this.#disks = disks.map((disk, number) => new DiskSearch(disk, number, this.#catalog))
+    this.#copies = new CopyReader(this.#disks, this.#catalog, this.#sum)
+  }
+
+  /**
+   * Reads each index, and the log after its checkpoint. Call it after the state is loaded: a running node then has all
+   * chunks of that state. Rejects with INCOMPATIBLE_VERSION.
+   */
+  static async open(env: ExportEnv, { kv }: { readonly kv: Kv }, disks: readonly BareDisk[]): Promise<DiskSource> {
+    const source = new DiskSource(env, kv, disks)
+    try {
+      let done = 0
+      const onRecords = (count: number): void => {
+        env.onWork?.({
+          work: 'export',
+          subject: 'read the indexes',
+          unit: 'records',
+          done: (done += count),
+          total: null,
+        })
+      }
+      await forEachDisk(source.#disks, indexesAtOnce, async (disk) => {
+        disk.diskId = (await disk.disk.backups.identity().catch(() => undefined))?.diskId
+        await disk.readIndex(onRecords)
+      })
+      await source.refresh()
+      return source
+    } catch (error) {
+      await source.close()
+      throw error
+    }
+  }
+
+  /** One line for each disk that could not be searched completely. */
+  get warnings(): string[] {
+    return this.#disks.flatMap(({ disk, problem }) =>
+      problem === undefined ? [] : `a part of ${disk.backups.path} was not searched: ${problem}`,
+    )
+  }
+
+  /** Reads what the logs have gained, so that it knows the chunks that a running node has moved or deleted. */
+  refresh(): Promise<void> {
+    return this.#scan(false)
+  }
+
+  /** Scans the whole logs. They also have deleted and quarantined copies, and those that a damaged index has lost. */
+  async searchFurther(): Promise<void> {
+    await this.#scan(true)
+  }
+
+  async read(chunk: PageChunk): Promise<Uint8Array> {
+    const salvaged = await this.#copies.read(chunk)
+    if (salvaged.badBlocks.size === 0) return salvaged.bytes
+    const stripe = stripeOf(this.#kv, chunk.id)
+    if (stripe !== undefined) {
+      const release = await this.#decoding.acquire()
+      const read = (member: PageChunk): Promise<Salvaged> => this.#copies.read(member)
+      await decodeBlocks(this.#env.erasureKernel ?? plainKernel, stripe, chunk.id, salvaged, read).finally(release)
+      if (salvaged.badBlocks.size === 0 && matchesRoot(this.#sum, salvaged.bytes, chunk)) return salvaged.bytes
+    }
+    chunkMemory.giveBack(salvaged.bytes)
+    const decoding = stripe === undefined ? '' : `, and its stripe has fewer than ${stripe.k} intact members`
+    throw new StoreError('DATA_LOST', `chunk ${formatChunkId(chunk.id)} ${salvaged.problem}${decoding}`)
+  }
+
+  async has(chunk: PageChunk): Promise<boolean> {
+    if (this.#isStored(chunk)) return true
+    const stripe = stripeOf(this.#kv, chunk.id)
+    return stripe !== undefined && stripe.members.filter((one) => one && this.#isStored(one)).length >= stripe.k
+  }
+
+  async absentDisks(chunk: PageChunk): Promise<string[]> {
+    const records = recordsOf(this.#kv)
+    const numbers = (stripeOf(this.#kv, chunk.id)?.members ?? [chunk])
+      .flatMap((member) => (member && records.get(keys.chunk(member.id), rawChunkRecord)?.replicas) ?? [])
+      .flatMap(({ disk, state }) => (state === 'missing' || state === 'deleting' ? [] : disk))
+    return [...new Set(numbers)].flatMap((number) => {
+      const disk = records.get(keys.disk(number), diskRecord)
+      if (disk === undefined || this.#disks.some(({ diskId }) => diskId === disk.id)) return []
+      const machine = records.get(keys.node(disk.node), nodeRecord)?.machine
+      const owner = machine === undefined ? `node ${disk.node}` : `machine ${machine}`
+      return `${disk.path || `disk ${disk.id}`} of ${owner}${disk.serial ? ` (serial ${disk.serial})` : ''}`
+    })
+  }
+
+  async close(): Promise<void> {
+    for (const { extents } of this.#disks) extents.close()
+  }
+
+  #isStored(chunk: PageChunk): boolean {
+    return this.#catalog.copiesOf(chunk).some(({ isCurrent }) => isCurrent)
+  }
+
+  async #scan(isWhole: boolean): Promise<void> {
+    const disks = this.#disks
+    const { signal, onWork } = this.#env
+    const extents = new Map<DiskSearch, number[]>()
+    for (const disk of disks) extents.set(disk, await disk.extentsToScan(isWhole))
+    const total = [...extents.values()].flat().length
+    const subject = isWhole ? 'search the logs for missing chunks' : 'scan the logs'
+    let done = 0
+    await forEachDisk(disks, logsAtOnce, async (disk) => {
+      for (const extent of extents.get(disk) ?? []) {
+        throwIfAborted(signal)
+        await disk.scan(extent)
+        onWork?.({ work: 'export', subject, unit: 'extents', done: ++done, total })
+      }
+    })
+  }
+}
+
+async function forEachDisk(
+  disks: readonly DiskSearch[],
+  atOnce: number,
+  work: (disk: DiskSearch) => Promise<void>,
+): Promise<void> {
+  for await (const _ of readAhead(disks, atOnce, work));
+}

@@ -1,0 +1,100 @@
+/** Runs `holdfast export`. All input is checked before the target gets its first file. */
+
+import { rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { environmentOf, ExitWith, type Surroundings, warn } from '../../cli/context.ts'
+import { plural, showName } from '../../cli/format.ts'
+import { WorkReporter } from '../../cli/tasks/work.ts'
+import { folderOf } from '../../export/run/items.ts'
+import { Export } from '../../export/run/run.ts'
+import { noTarget } from '../../export/run/target.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { ExportFlags } from './flags.ts'
+import { exportEnv, scratchStores } from './drivers.ts'
+import { checkHoldsNoSource, makeScratch, outsideOf } from './places.ts'
+import { originLine, printJson, printText } from './report.ts'
+import { checkSource, type Opening } from './sources.ts'
+import { DirectoryTarget } from './target/directory.ts'
+import { checkContinues, readMarker } from './target/layout.ts'
+
+interface Session extends Pick<Opening, 'signal' | 'defer'> {
+  readonly surroundings: Surroundings
+  readonly reporter: WorkReporter
+}
+
+/** Resolves to the number of objects that failed. */
+async function exportAll(wanted: readonly string[], flags: ExportFlags, session: Session): Promise<number> {
+  const { surroundings, reporter, signal, defer } = session
+  const source = await checkSource(flags, environmentOf(surroundings))
+  const root = flags.into === undefined ? undefined : await outsideOf(source.paths, '--into', flags.into)
+  if (root !== undefined) await checkHoldsNoSource(root, source.paths)
+  const earlier = root === undefined ? undefined : await readMarker(root)
+  const scratch = await makeScratch(await outsideOf(source.paths, '--scratch', flags.scratch ?? tmpdir()))
+  defer(() => rm(scratch, { recursive: true, force: true }))
+
+  const env = await exportEnv(signal, reporter.count)
+  const metadata = await source.open({ env, signal, stores: scratchStores(scratch), wanted, defer })
+  const { origin, ranges } = metadata
+  const marker = { clusterId: origin.clusterId, at: flags.at ?? flags.point ?? null }
+  if (root !== undefined) checkContinues(root, earlier, marker)
+  let warned = 0
+  const tell = (line?: string): void => {
+    reporter.end()
+    if (line !== undefined && flags.json !== true) surroundings.stdout.write(`${line}\n`)
+    for (const warning of metadata.warnings().slice(warned)) warn(surroundings, showName(warning))
+    warned = metadata.warnings().length
+  }
+  tell(originLine(origin))
+
+  const run = await Export.plan(env, await metadata.openChunks(), metadata.scratch, ranges)
+  const folders = ranges.map(({ bucket }) => folderOf(bucket))
+  const target = root === undefined ? undefined : await DirectoryTarget.open(root, marker, folders, metadata.scratch)
+  if (target !== undefined) defer(() => target.close())
+  await run.run(target ?? noTarget, async (objects) => {
+    await target?.finish(run.failures())
+    const search = `${plural(objects, 'object')} could not be read, so all logs are searched for other copies`
+    if (flags.disk !== undefined) tell(`${search}. That can take hours. Ctrl-C keeps what is done.`)
+  })
+  await target?.finish(run.failures())
+  tell()
+  const result = { origin, run, into: flags.into, renamed: target?.renamed ?? 0, warnings: metadata.warnings() }
+  await (flags.json === true ? printJson : printText)(surroundings, result)
+  return run.totals.failed
+}
+
+/** The target's own errors name the target, so any other lack of space is that of the scratch folder. */
+function explained(error: unknown, flags: ExportFlags): unknown {
+  if (!isStoreError(error) || error.code !== 'NO_SPACE' || error.message.startsWith('write into')) return error
+  const problem = `${quote(flags.scratch ?? tmpdir())} has no space for a temporary copy of the metadata`
+  return new StoreError('NO_SPACE', `${problem}: give --scratch another directory`, { cause: error })
+}
+
+/** Throws DATA_LOST after the report if an object failed. */
+export async function runExport(
+  wanted: readonly string[],
+  flags: ExportFlags,
+  surroundings: Surroundings,
+): Promise<void> {
+  const controller = new AbortController()
+  let interruptedWith: number | undefined
+  const stopListening = surroundings.onInterrupt((exitCode) => {
+    interruptedWith = exitCode
+    controller.abort(new StoreError('CANCELLED', 'interrupted'))
+  })
+  const reporter = new WorkReporter(surroundings.stderr, flags.json === true)
+  const deferred: (() => Promise<void>)[] = []
+  const defer: Session['defer'] = (close) => deferred.unshift(close)
+  try {
+    const failed = await exportAll(wanted, flags, { surroundings, reporter, signal: controller.signal, defer })
+    if (failed > 0) throw new StoreError('DATA_LOST', `${plural(failed, 'object')} could not be returned`)
+  } catch (error) {
+    throw interruptedWith === undefined ? explained(error, flags) : new ExitWith(interruptedWith)
+  } finally {
+    reporter.end()
+    controller.abort(new StoreError('CANCELLED', 'the export has ended'))
+    // The outcome is decided, and each of these must get its turn.
+    for (const close of deferred) await close().catch(() => undefined)
+    stopListening()
+  }
+}

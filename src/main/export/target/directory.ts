@@ -1,0 +1,236 @@
+/**
+ * A local directory as the target of an export. Files are written in `_partial`, and get their names in batches: one flush,
+ * then the renames.
+ *
+ * Invariants: a named file is whole and durable. No byte that the target already has is overwritten or deleted. A file whose
+ * name is unsafe, refused or taken goes to `_renamed`.
+ */
+
+import { createHash } from 'node:crypto'
+import { mkdir, rename, rmdir, stat } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { setImmediate as nextIteration } from 'node:timers/promises'
+import { fileError, makeDirectory } from '../../../cli/data/local/files.ts'
+import { flushAll, flushDirectory, flushFile } from '../../../cli/data/local/flush.ts'
+import { quotePath } from '../../../cli/data/local/names.ts'
+import { type Directory, discard, removeLeftovers, writeTemporary } from '../../../cli/data/local/temporary.ts'
+import { ignoring } from '../../../drivers/fs/folder.ts'
+import type { Piece } from '../../../export/objects/volumes.ts'
+import type { Failure } from '../../../export/run/run.ts'
+import type { ExportFile, ExportTarget } from '../../../export/run/target.ts'
+import { systemCode } from '../../../model/disks/file-errors.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { Kv } from '../../../ports/kv.ts'
+import { type Marker, ownNames } from './layout.ts'
+import { type ListedFile, ObjectList } from './list.ts'
+import { stage } from './stage.ts'
+import { Tree } from './tree.ts'
+
+/** A batch ends at the first of these bounds. They limit the memory, and the work that a killed run loses. */
+const batchMax = { files: 4096, bytes: 256 * 2 ** 20, ms: 5000 }
+/** The blocking calls of this many files run without a pause. */
+const filesPerTurn = 64
+const suffixesMax = 100
+
+type Described = Omit<ListedFile, 'outcome' | 'file' | 'fileModifiedMs'>
+
+interface Staged extends Pick<ExportFile, 'kind' | 'path'> {
+  readonly described: Described
+  readonly temporary: string
+}
+
+/** The same in every run, whatever else it exports. It ends like the key, so that the file's type shows. */
+function renamedPath({ bucket, key, content }: Described, attempt: number): string {
+  const number = createHash('sha256').update(`${bucket}\0${key}\0${content}\0${attempt}`).digest('hex').slice(0, 16)
+  const end = key
+    .slice(-64)
+    .replace(/[^\w.-]/g, '_')
+    .replace(/\.$/, '_')
+  return `${ownNames.renamed}/${number}-${end}`
+}
+
+export class DirectoryTarget implements ExportTarget {
+  /** The wanted files that are in `_renamed`, also from earlier runs. */
+  renamed = 0
+  readonly #root: string
+  readonly #partial: Directory
+  readonly #tree: Tree
+  readonly #list: ObjectList
+  #batch: Staged[] = []
+  #batchBytes = 0
+  #batchStartMs = 0
+  /** Once it has rejected, every later commit does. */
+  #committing: Promise<void> = Promise.resolve()
+
+  private constructor(root: string, partial: Directory, list: ObjectList) {
+    this.#root = root
+    this.#partial = partial
+    this.#tree = new Tree(root)
+    this.#list = list
+  }
+
+  /** `root` has passed `readMarker`. `folders` are made even if they stay empty. */
+  static async open(root: string, marker: Marker, folders: readonly string[], scratch: Kv): Promise<DirectoryTarget> {
+    try {
+      await makeDirectory(dirname(root))
+      // It gets the objects of all users, decrypted.
+      await ignoring('EEXIST', mkdir(root, { mode: 0o700 }))
+      await flushDirectory(dirname(root))
+      const path = join(root, ownNames.partial)
+      await ignoring('EEXIST', mkdir(path))
+      const { ino, dev } = await stat(path)
+      const partial = { path, ino, dev }
+      await removeLeftovers(partial)
+      if ((await ignoring('ENOENT', stat(join(root, ownNames.marker)))) === undefined) {
+        const written = await writeTemporary(partial, [Buffer.from(`${JSON.stringify(marker)}\n`)], {}, undefined)
+        await flushFile(written.path)
+        await rename(written.path, join(root, ownNames.marker))
+        await flushDirectory(root)
+      }
+      const target = new DirectoryTarget(root, partial, await ObjectList.open(root, scratch))
+      for (const folder of folders) target.#tree.makeFolder(folder)
+      return target
+    } catch (error) {
+      throw targetError(error, root)
+    }
+  }
+
+  async has(file: ExportFile): Promise<boolean> {
+    const listed = this.#list.filesOf(file).find(({ content }) => content === file.content)
+    if (listed === undefined || !this.#isUnchanged(listed)) return false
+    if (listed.outcome === 'renamed') this.renamed++
+    return true
+  }
+
+  async write(file: ExportFile, pieces: AsyncIterable<Piece>): Promise<void> {
+    const { kind, path, bucket, key, size, modifiedMs, content } = file
+    const facts = file.facts()
+    const temporary = await stage(this.#partial, file, facts, pieces).catch((error: unknown) => {
+      if (systemCode(error) !== 'EFBIG') throw targetError(error, this.#root)
+      throw new StoreError('DATA_LOST', "it is too large for the target's filesystem")
+    })
+    const described = { bucket, key, size, modifiedMs, ...facts, content }
+    if (this.#batch.push({ kind, path, described, temporary }) === 1) this.#batchStartMs = performance.now()
+    this.#batchBytes += size
+    if (!this.#isDue()) return
+    // The next batch is written while this one is flushed, but no further one.
+    await this.#committing
+    if (this.#isDue()) this.#commit().catch(() => undefined) // thrown by the next call
+  }
+
+  /** Gives all written files their names, durably. */
+  async flush(): Promise<void> {
+    await this.#commit()
+  }
+
+  /** Ends a run that has tried every object. */
+  async finish(failures: AsyncIterable<Failure>): Promise<void> {
+    await this.flush()
+    await this.#list.rewrite(this.#partial, failures).catch((error: unknown) => {
+      throw targetError(error, this.#root)
+    })
+  }
+
+  /** After a failure, it keeps the files that are whole. */
+  async close(): Promise<void> {
+    await this.flush().catch(() => undefined)
+    await this.#list.close()
+    await rmdir(this.#partial.path).catch(() => undefined)
+  }
+
+  #isDue(): boolean {
+    const isOld = this.#batch.length > 0 && performance.now() - this.#batchStartMs >= batchMax.ms
+    return isOld || this.#batch.length >= batchMax.files || this.#batchBytes >= batchMax.bytes
+  }
+
+  #isUnchanged({ file, size, fileModifiedMs }: ListedFile): boolean {
+    const stats = this.#tree.stats(file)
+    if (file.endsWith('/')) return stats?.isDirectory() === true
+    return stats?.isFile() === true && stats.size === size && stats.mtimeMs === fileModifiedMs
+  }
+
+  #commit(): Promise<void> {
+    const batch = this.#batch
+    this.#batch = []
+    this.#batchBytes = 0
+    this.#committing = this.#committing
+      .then(() => this.#install(batch))
+      .catch(async (error: unknown) => {
+        for (const { temporary } of batch) await discard(temporary)
+        throw targetError(error, this.#root)
+      })
+    return this.#committing
+  }
+
+  async #install(batch: readonly Staged[]): Promise<void> {
+    const { dev } = this.#partial
+    await flushAll(
+      batch.map(({ temporary }) => [temporary, dev]),
+      flushFile,
+    )
+    for (const [at, staged] of batch.entries()) {
+      const path = staged.path === undefined ? undefined : await this.#takeOwnName(staged, staged.path)
+      if (path === undefined) this.renamed++
+      this.#addLine(staged.described, path ?? (await this.#takeOtherName(staged.temporary, staged.described)))
+      if (at % filesPerTurn === 0) await nextIteration()
+    }
+    await flushAll(
+      this.#tree.takeChanged().map((path) => [path, dev]),
+      flushDirectory,
+    )
+    await this.#list.save()
+  }
+
+  #addLine(described: Described, file: string): void {
+    const { bucket, key } = described
+    const outcome = file.startsWith(`${ownNames.renamed}/`) ? 'renamed' : 'exported'
+    const fileModifiedMs = this.#tree.stats(file)?.mtimeMs ?? 0
+    // The first object gives the order of the fields.
+    this.#list.add(Object.assign({ bucket, key, outcome, file }, described, { outcome, file, fileModifiedMs } as const))
+  }
+
+  /** Undefined if the name is not available. */
+  async #takeOwnName({ kind, temporary, described }: Staged, path: string): Promise<string | undefined> {
+    if (kind === 'folder') {
+      if (!this.#tree.makeFolder(path)) return undefined
+      await discard(temporary)
+      return `${path}/`
+    }
+    const outcome = await this.#put(temporary, path)
+    if (outcome !== 'taken') return outcome === 'refused' ? undefined : path
+    // An added disk may have later metadata. The later version then gets the name, and the earlier one stays too.
+    const earlier = this.#list.filesOf(described).find(({ file }) => file === path)
+    if (earlier === undefined || earlier.modifiedMs >= described.modifiedMs || !this.#isUnchanged(earlier))
+      return undefined
+    this.#addLine(earlier, await this.#takeOtherName(join(this.#root, path), earlier))
+    return (await this.#put(temporary, path)) === 'moved' ? path : undefined
+  }
+
+  async #takeOtherName(from: string, described: Described): Promise<string> {
+    for (let attempt = 0; attempt < suffixesMax; attempt++) {
+      const path = renamedPath(described, attempt)
+      if ((await this.#put(from, path)) === 'moved') return path
+    }
+    throw new StoreError(
+      'IO',
+      `cannot create a file in ${quotePath(join(this.#root, ownNames.renamed))}: check its permissions`,
+    )
+  }
+
+  /** A file with the same bytes counts as this one. A run that was killed may have named it, and lost its line. */
+  async #put(from: string, path: string): Promise<ReturnType<Tree['move']>> {
+    const outcome = this.#tree.move(from, path)
+    if (outcome !== 'taken' || !(await this.#tree.hasBytesOf(path, from))) return outcome
+    await discard(from)
+    return 'moved'
+  }
+}
+
+function targetError(error: unknown, root: string): StoreError {
+  const failure = fileError(error, `write into ${quotePath(root)}`)
+  if (failure === error) return failure
+  const advice = failure.code === 'NO_SPACE' ? 'Free some space' : 'Check that directory'
+  return new StoreError(failure.code, `${failure.message}. ${advice}, and repeat the command to continue`, {
+    cause: error,
+  })
+}

@@ -1,0 +1,76 @@
+/** The export's own files in its target, and the checks that a directory may be one. */
+
+import { constants } from 'node:fs'
+import { access, lstat, readdir, readFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { fileError } from '../../../cli/data/local/files.ts'
+import { quotePath } from '../../../cli/data/local/names.ts'
+import { ignoring } from '../../../drivers/fs/folder.ts'
+import { parsedObject } from '../../../model/archive/spec.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { quote } from '../../../model/names.ts'
+
+export const ownNames = {
+  marker: '_export.json',
+  list: '_objects.jsonl',
+  renamed: '_renamed',
+  partial: '_partial',
+} as const
+
+/** What all runs into one target share. */
+export interface Marker {
+  readonly clusterId: string
+  /** The text of --at or --point. Null for the newest state. */
+  readonly at: string | null
+}
+
+function refusal(root: string, problem: string): StoreError {
+  return new StoreError('CONDITION_FAILED', `${quotePath(root)} ${problem}: give --into a new or empty directory`)
+}
+
+async function checkWritable(path: string): Promise<void> {
+  const exists = await ignoring(
+    'ENOENT',
+    access(path, constants.W_OK).then(() => true),
+  )
+  if (exists === undefined) await checkWritable(dirname(path))
+}
+
+async function markerIn(root: string): Promise<Marker | undefined> {
+  await checkWritable(root)
+  const names = (await ignoring('ENOENT', readdir(root))) ?? []
+  for (const name of Object.values(ownNames).filter((own) => names.includes(own))) {
+    const found = await lstat(join(root, name))
+    const isFolder = name === ownNames.renamed || name === ownNames.partial
+    // A write would follow a link to its other end. Only the list is ever changed in place.
+    const isPlain = isFolder ? found.isDirectory() : found.isFile() && (name !== ownNames.list || found.nlink === 1)
+    if (!isPlain) throw refusal(root, `has a link or another kind of file as ${name}`)
+  }
+  if (!names.includes(ownNames.marker)) {
+    // A new filesystem has the first, and a run that was killed at its start leaves the second.
+    if (names.every((name) => name === 'lost+found' || name === ownNames.partial)) return undefined
+    throw refusal(root, 'has other files')
+  }
+  const { clusterId, at }: Partial<Marker> = parsedObject(await readFile(join(root, ownNames.marker), 'utf8')) ?? {}
+  if (typeof clusterId !== 'string') throw refusal(root, `has a damaged ${ownNames.marker}`)
+  return { clusterId, at: typeof at === 'string' ? at : null }
+}
+
+/** Undefined for a new target. Writes nothing. Throws CONDITION_FAILED or IO. */
+export function readMarker(root: string): Promise<Marker | undefined> {
+  return markerIn(root).catch((error: unknown) => {
+    throw fileError(error, `use ${quotePath(root)} for the files`)
+  })
+}
+
+/** Throws CONDITION_FAILED unless this run may continue the one that wrote `found`. */
+export function checkContinues(root: string, found: Marker | undefined, wanted: Marker): void {
+  if (found === undefined) return
+  if (found.clusterId !== wanted.clusterId)
+    throw refusal(root, `holds an export of another cluster, ${quote(found.clusterId)}`)
+  if (found.at === wanted.at) return
+  throw refusal(
+    root,
+    `holds an export of ${found.at === null ? 'the newest state' : `the state at ${quote(found.at)}`}`,
+  )
+}

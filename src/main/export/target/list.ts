@@ -1,0 +1,143 @@
+/**
+ * The list of a target, `_objects.jsonl`. It tells a repeat which files are finished.
+ *
+ * A run appends a line after it has given a file its name. A lost line only costs a second read of that object.
+ * At its end, a run replaces the list with a sorted one that also has its failures.
+ */
+
+import { constants, createReadStream } from 'node:fs'
+import { type FileHandle, open, rename } from 'node:fs/promises'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { fromUtf8, utf8 } from '../../../base/bytes.ts'
+import { flushDirectory, flushFile } from '../../../cli/data/local/flush.ts'
+import { type Directory, writeTemporary } from '../../../cli/data/local/temporary.ts'
+import type { Failure } from '../../../export/run/run.ts'
+import type { ObjectFacts } from '../../../export/run/target.ts'
+import { scratchKeys } from '../../../export/scratch.ts'
+import { parsedObject } from '../../../model/archive/spec.ts'
+import type { Kv } from '../../../ports/kv.ts'
+import { ownNames } from './layout.ts'
+
+const batchLines = 2048
+const pieceChars = 256 * 1024
+
+export interface ListedFile extends ObjectFacts {
+  readonly bucket: string
+  readonly key: string
+  readonly outcome: 'exported' | 'renamed'
+  /** Below the target. */
+  readonly file: string
+  readonly size: number
+  readonly modifiedMs: number
+  readonly content: string
+  /** As the filesystem has stored it. With the size, it shows that the file has not changed since. */
+  readonly fileModifiedMs: number
+}
+
+type Name = Pick<ListedFile, 'bucket' | 'key'>
+
+function parseLine(line: string): ListedFile | undefined {
+  const found: Partial<ListedFile> = parsedObject(line) ?? {}
+  const isFile = [found.bucket, found.key, found.file, found.content].every((field) => typeof field === 'string')
+  return isFile ? (found as ListedFile) : undefined
+}
+
+export function failureLine({ bucket, key, ...rest }: Failure): string {
+  return JSON.stringify({ bucket, key, outcome: 'failed', ...rest })
+}
+
+export class ObjectList {
+  readonly #root: string
+  readonly #scratch: Kv
+  readonly #handle: FileHandle
+  /** What `save` has yet to write. */
+  readonly #changed = new Map<string, readonly ListedFile[]>()
+  #unsaved = ''
+
+  private constructor(root: string, scratch: Kv, handle: FileHandle) {
+    this.#root = root
+    this.#scratch = scratch
+    this.#handle = handle
+  }
+
+  static async open(root: string, scratch: Kv): Promise<ObjectList> {
+    const { O_APPEND, O_CREAT, O_NOFOLLOW, O_RDWR } = constants
+    const path = join(root, ownNames.list)
+    const list = new ObjectList(root, scratch, await open(path, O_RDWR | O_APPEND | O_CREAT | O_NOFOLLOW))
+    let isTorn = false
+    for await (const line of createInterface({ input: createReadStream(path), crlfDelay: Number.POSITIVE_INFINITY })) {
+      const listed = parseLine(line)
+      isTorn = listed === undefined
+      if (listed !== undefined) list.#remember(listed)
+      if (list.#changed.size >= batchLines) await list.save()
+    }
+    if (isTorn) list.#unsaved = '\n'
+    await list.save()
+    return list
+  }
+
+  /** A key has several files if the runs saw several of its versions. */
+  filesOf({ bucket, key }: Name): readonly ListedFile[] {
+    const changed = this.#changed.get(`${bucket}/${key}`)
+    if (changed !== undefined) return changed
+    const value = this.#scratch.getSync(scratchKeys.named('listed', bucket, key))
+    return value === undefined
+      ? []
+      : (fromUtf8(value) as string).split('\n').map((line) => JSON.parse(line) as ListedFile)
+  }
+
+  add(listed: ListedFile): void {
+    this.#remember(listed)
+    this.#unsaved += `${JSON.stringify(listed)}\n`
+  }
+
+  /** No `add` may run meanwhile. */
+  async save(): Promise<void> {
+    const writes = Array.from(this.#changed.values(), (files) => {
+      const { bucket, key } = files[0] as ListedFile
+      const value = utf8(files.map((file) => JSON.stringify(file)).join('\n'))
+      return { type: 'put', key: scratchKeys.named('listed', bucket, key), value } as const
+    })
+    await this.#scratch.batch(writes, { sync: false })
+    this.#changed.clear()
+    const text = this.#unsaved
+    this.#unsaved = ''
+    await this.#handle.writeFile(text)
+  }
+
+  /** Durable when it resolves. */
+  async rewrite(partial: Directory, failures: AsyncIterable<Failure>): Promise<void> {
+    const { path } = await writeTemporary(partial, this.#pieces(failures), {}, undefined)
+    await flushFile(path)
+    await rename(path, join(this.#root, ownNames.list))
+    await flushDirectory(this.#root)
+  }
+
+  close(): Promise<void> {
+    return this.#handle.close()
+  }
+
+  #remember(listed: ListedFile): void {
+    const others = this.filesOf(listed).filter(
+      ({ file, content }) => file !== listed.file && content !== listed.content,
+    )
+    this.#changed.set(`${listed.bucket}/${listed.key}`, [...others, listed])
+  }
+
+  async *#lines(failures: AsyncIterable<Failure>): AsyncGenerator<string> {
+    for await (const failure of failures) yield failureLine(failure)
+    for await (const { value } of this.#scratch.iterate(scratchKeys.all('listed'))) yield fromUtf8(value) as string
+  }
+
+  async *#pieces(failures: AsyncIterable<Failure>): AsyncGenerator<Uint8Array> {
+    let text = ''
+    for await (const line of this.#lines(failures)) {
+      text += `${line}\n`
+      if (text.length < pieceChars) continue
+      yield Buffer.from(text)
+      text = ''
+    }
+    yield Buffer.from(text)
+  }
+}

@@ -115,6 +115,23 @@ describe("an archive's files in a directory", () => {
     expect(namesOn(disk)).to.eql(before)
   })
 
+  it('archive rule 18: reads the marker from the medium, and all files for the archiver', async () => {
+    const cached: string[] = []
+    const open: DirectoryEnv['directories']['open'] = async (...call) => {
+      const directory = await env.directories.open(...call)
+      const read: typeof directory.read = (name, range, isUncached) => {
+        if (!isUncached) cached.push(name)
+        return directory.read(name, range, isUncached)
+      }
+      return { ...directory, read }
+    }
+    const watched = { ...env, directories: { ...env.directories, open } }
+    await directoryArchiveFiles(watched, place, signal, true).get('points/a.point')
+    expect(cached).to.eql([])
+    await directoryArchiveFiles(watched, place, signal).get('points/a.point')
+    expect(cached).to.eql(['points/a.point'])
+  })
+
   it("has the disk's clock, and the machine's while the disk is full", async () => {
     disk.skewMs = () => 1e9
     expect(await files.nowMs()).to.be.closeTo(Date.now() + 1e9, 60_000)

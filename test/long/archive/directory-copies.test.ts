@@ -51,7 +51,7 @@ requires('minio', 'rclone', 'qemu-img').describe('long: copies of an archive bet
     writeFileSync(machine.path('vm.raw'), content(99, 8 * 2 ** 20))
     await original.start(['--init', '--single'], { HOLDFAST_BUCKETS: 'photos' })
     await rclone(original, 'copy', machine.path('files'), 'cluster:photos')
-    await original.ok(`volume import vm ${machine.path('vm.raw')}`)
+    await original.ok(`volume import ${machine.path('vm.raw')} vm`)
     await site.add(original, '--keep 9d')
     await original.ok(`archive add --name usb --to ${machine.path('usb')} --shared-filesystem --keep 5d`)
     for (const name of ['main', 'usb']) await original.ok(`archive run --name ${name} --wait`)

@@ -2,8 +2,8 @@
 
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, statfsSync, statSync, writeFileSync, writeSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { expect } from 'chai'
 import { pointsIn, restoreOn, untilDirectory } from '../../support/archive/directory.ts'
 import { type Share, shareNeeds, sshfs } from '../../support/archive/media.ts'
@@ -84,6 +84,22 @@ requires(...loopFilesystems, ...shareNeeds).describe('long: an archive in a dire
     await archive('run --name usb --wait')
   })
 
+  it('archive rule 18: a rehearsal finds damage on the medium that the page cache hides', async () => {
+    await untilDirectory(machine('a'), 'usb', 'idle')
+    const packs = readdirSync(join(usb.path, 'packs'), { recursive: true, withFileTypes: true }).filter((one) => one.isFile())
+    const paths = packs.map(({ parentPath, name }) => join(parentPath, name))
+    const path = paths.toSorted((a, b) => statSync(a).mtimeMs - statSync(b).mtimeMs).at(-1)!
+    const pack = readFileSync(path)
+    const device = String(execFileSync('findmnt', ['--noheadings', '--output', 'SOURCE', usb.path])).trim()
+    const image = readFileSync(`/sys/block/${basename(device)}/loop/backing_file`, 'utf8').trim()
+    const file = openSync(image, 'r+')
+    writeSync(file, 'damage', readFileSync(image).indexOf(pack.subarray(0, 64)) + 100)
+    closeSync(file)
+    expect(readFileSync(path).equals(pack)).to.equal(true)
+    expect(await refused('rehearse --name usb --wait')).to.include('damaged or missing')
+    await until('a new point has passed', async () => !(await status()).includes('REHEARSAL_FAILED'))
+  })
+
   it('archive rule 19: says when the disk can be unmounted, and names it after a key rotation', async () => {
     await untilDirectory(machine('a'), 'usb', 'idle')
     expect(await archive('status')).to.include('it can be unmounted')
@@ -100,6 +116,7 @@ requires(...loopFilesystems, ...shareNeeds).describe('long: an archive in a dire
   })
 
   it('archive rule 18: a hung share stalls no other archive and no stop, and another machine continues', async () => {
+    await machine('a').ok(`master-key export ${machine.path('key-3')}`)
     await archive(`add --name nas --to ${machine.path('nas')}`)
     await archive('run --name nas --wait')
     const { directory } = await untilDirectory(machine('a'), 'nas', 'idle')

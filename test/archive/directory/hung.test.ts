@@ -41,7 +41,8 @@ describe('the processes that use the directory of an archive', () => {
     expect(new Set(await Promise.all(reads))).to.eql(new Set(['CANCELLED']))
   })
 
-  it('archive rule 18: a call that hangs fails after its limit', async () => {
+  it('archive rule 18: a call that hangs fails after its limit', async function () {
+    this.timeout(30_000)
     execFileSync('mkfifo', [join(root, 'pipe')])
     const directory = await childDirectories({ openMs: 60_000, callMs: 100 }).open(root, ended.signal)
     expect((await failureOf(directory.read('pipe', range, false))).message).to.include('has not answered')

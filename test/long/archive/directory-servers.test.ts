@@ -2,7 +2,18 @@
 
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, statfsSync, statSync, writeFileSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs'
 import { basename, join } from 'node:path'
 import { expect } from 'chai'
 import { pointsIn, restoreOn, untilDirectory } from '../../support/archive/directory.ts'
@@ -86,7 +97,9 @@ requires(...loopFilesystems, ...shareNeeds).describe('long: an archive in a dire
 
   it('archive rule 18: a rehearsal finds damage on the medium that the page cache hides', async () => {
     await untilDirectory(machine('a'), 'usb', 'idle')
-    const packs = readdirSync(join(usb.path, 'packs'), { recursive: true, withFileTypes: true }).filter((one) => one.isFile())
+    const packs = readdirSync(join(usb.path, 'packs'), { recursive: true, withFileTypes: true }).filter((one) =>
+      one.isFile(),
+    )
     const paths = packs.map(({ parentPath, name }) => join(parentPath, name))
     const path = paths.toSorted((a, b) => statSync(a).mtimeMs - statSync(b).mtimeMs).at(-1)!
     const pack = readFileSync(path)

@@ -57,7 +57,10 @@ const inDirectory: readonly Mutant[] = [
     'processClock, limitMs,',
     'processClock, 1e9,',
   ]),
-  mutant('archive rule 18: a rehearsal reads the page cache', directory, directoryFiles, ['range, this.#isUncached', 'range, false']),
+  mutant('archive rule 18: a rehearsal reads the page cache', directory, directoryFiles, [
+    'range, this.#isUncached',
+    'range, false',
+  ]),
   mutant('archive rule 19: a disk may stay away for good', 'core/archive/status.js', directoryJob, [
     'Math.max(awayMs, everyMs',
     'Math.max(awayMs * 1e6, everyMs',

@@ -43,6 +43,9 @@ export class User extends StoreWorker<UserOptions> {
     const { store } = this
     const { model, random } = this.options
     await store.buckets.create(buckets.plain)
+    // Without a rule, the cluster aborts an idle upload after a week, which one leap can pass.
+    const keepsUploads = { id: 'uploads', enabled: true, filter: {}, abortUploadDays: 36_500 }
+    await store.buckets.configure(buckets.plain, { lifecycle: [keepsUploads] })
     await store.buckets.create(buckets.coded)
     await store.buckets.create(buckets.locked, { config: { versioning: 'Enabled', objectLock: {} } })
     await store.buckets.create(buckets.leftOut, { config: { versioning: 'Enabled' } })

@@ -34,11 +34,24 @@ class SharedIterator {
   readonly #iterator: NativeIterator
   readonly #isReverse: boolean
   readonly #turns = new Mutex()
+  /** Finds the key at which this direction ends. */
+  readonly #findEnd: () => Promise<Uint8Array>
+  #end: Promise<Uint8Array> | undefined
   #reader: Cursor | undefined
+  #isAtStart = true
 
-  constructor(db: Database, snapshot: NativeSnapshot, reverse: boolean) {
-    this.#iterator = pinnedIterator(db, { reverse }, snapshot)
-    this.#isReverse = reverse
+  /** Without `opposite`, it reads in reverse. */
+  constructor(db: Database, snapshot: NativeSnapshot, opposite?: SharedIterator) {
+    this.#isReverse = opposite === undefined
+    this.#iterator = pinnedIterator(db, { reverse: this.#isReverse }, snapshot)
+    this.#findEnd = async () => {
+      if (opposite === undefined) return emptyBytes
+      const [last] = await opposite
+        .cursor({})
+        .next(1)
+        .catch(() => [])
+      return last === undefined ? lastKey : Uint8Array.from(last[0])
+    }
   }
 
   cursor({ gte = emptyBytes, lt = lastKey }: KvRange): Cursor {
@@ -48,7 +61,7 @@ class SharedIterator {
     const isInRange = ([key]: Pair): boolean =>
       this.#isReverse ? compareBytes(key, gte) >= 0 : compareBytes(key, lt) < 0
     const next = async (count: number): Promise<Pair[]> => {
-      if (this.#reader !== cursor) this.#iterator.seek(passed ?? gte)
+      if (this.#reader !== cursor) this.#seek(passed ?? gte)
       this.#reader = cursor
       while (!isOver) {
         const pairs = await this.#iterator.nextv(count)
@@ -69,11 +82,20 @@ class SharedIterator {
     return cursor
   }
 
-  /** The addon reports an error when the iterator reaches its end. */
+  /** A new iterator finds its start on the thread pool. */
+  #seek(key: Uint8Array): void {
+    if (!this.#isAtStart || key !== (this.#isReverse ? lastKey : emptyBytes)) this.#iterator.seek(key)
+    this.#isAtStart = false
+  }
+
+  /**
+   * The addon reports an error when the iterator reaches its end. A seek past the last key would step back over every later
+   * write beyond it, on the event loop. From the last key, the thread pool passes them 30 times faster.
+   */
   async #verify(): Promise<void> {
     this.#reader = undefined
-    this.#iterator.seek(this.#isReverse ? emptyBytes : lastKey)
-    await this.#iterator.nextv(2)
+    this.#seek(await (this.#end ??= this.#findEnd()))
+    while ((await this.#iterator.nextv(2)).length > 0);
   }
 
   close(): Promise<void> {
@@ -135,7 +157,8 @@ export class Snapshot {
     const { db, old } = this.#parts
     const native = this.#native
     if (native !== undefined && db.status === 'open') {
-      this.#shared = [new SharedIterator(db, native, false), new SharedIterator(db, native, true)]
+      const reverse = new SharedIterator(db, native)
+      this.#shared = [new SharedIterator(db, native, reverse), reverse]
       old.add(this)
     }
     this.#release()

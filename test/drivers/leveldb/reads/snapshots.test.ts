@@ -1,6 +1,7 @@
 /** No read makes a compaction keep two versions of a key, and each view stays as it began. */
 
 import { expect } from 'chai'
+import { Level } from 'level'
 import { readdir, rm } from 'node:fs/promises'
 import { compareBytes, fromUtf8, toHex, utf8 } from '../../../../src/base/bytes.ts'
 import { Prng } from '../../../../src/base/prng.ts'
@@ -19,6 +20,14 @@ async function all(entries: AsyncIterable<KvEntry>): Promise<string[]> {
   const found: string[] = []
   for await (const { key, value } of entries) found.push(`${toHex(key)} ${toHex(value)}`)
   return found
+}
+
+async function iteratorPrototype(directory: string): Promise<{ seek: (this: unknown, key: Uint8Array) => void }> {
+  const db = new Level(directory)
+  await db.open()
+  const iterator = db.iterator()
+  await db.close()
+  return Object.getPrototypeOf(iterator)
 }
 
 describe('reads of a LevelDB beside its compactions', () => {
@@ -98,6 +107,27 @@ describe('reads of a LevelDB beside its compactions', () => {
       for (const one of operations)
         void (one.type === 'put' ? model.set(toHex(one.key), one) : model.delete(toHex(one.key)))
     }
+  })
+
+  it('never seek past the last key of an old snapshot, which would step back over every later write', async () => {
+    await open()
+    await kv.batch([put('a', '1'), put('b', '2'), put('c', '3')], unsynced)
+    const view = kv.snapshot()
+    await kv.batch([put('d', '4')], unsynced)
+    await kv.flush()
+    const targets: (string | undefined)[] = []
+    const prototype = await iteratorPrototype(path('other'))
+    const { seek } = prototype
+    prototype.seek = function (key) {
+      targets.push(fromUtf8(key))
+      seek.call(this, key)
+    }
+    try {
+      expect([await view.get(utf8('a')), await view.get(utf8('b'))].map(textOf)).to.deep.equal(['1', '2'])
+    } finally {
+      Reflect.deleteProperty(prototype, 'seek')
+    }
+    expect(targets).to.deep.equal(['a', 'c', 'b', 'c'])
   })
 
   it('fail from an old snapshot whose files were freed, and go on from a new one', async () => {

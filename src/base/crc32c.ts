@@ -5,8 +5,8 @@
 
 const polynomial = 0x82f63b78
 
-function makeTables(): Uint32Array {
-  const tables = new Uint32Array(8 * 256)
+function makeTables(): Int32Array {
+  const tables = new Int32Array(8 * 256)
   for (let i = 0; i < 256; i++) {
     let value = i
     for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ polynomial : value >>> 1
@@ -21,13 +21,32 @@ function makeTables(): Uint32Array {
   return tables
 }
 
-const tables: Uint32Array = makeTables()
+const tables: Int32Array = makeTables()
+
+/** Reading words is twice as fast, but the view costs more than that saves on a short input. */
+const wordsFromBytes = 256
+
+/** Looks the bytes of a little-endian word up in the four tables from `first` on. */
+function sliced(first: number, word: number): number {
+  return (
+    (tables[first + 768 + (word & 0xff)] as number) ^
+    (tables[first + 512 + ((word >>> 8) & 0xff)] as number) ^
+    (tables[first + 256 + ((word >>> 16) & 0xff)] as number) ^
+    (tables[first + (word >>> 24)] as number)
+  )
+}
 
 /** CRC32C of `bytes[start, end)`, continuing `seed` (the CRC of what came before; 0 at the start). Unsigned 32 bits. */
 export function crc32c(bytes: Uint8Array, seed = 0, start = 0, end: number = bytes.length): number {
   const t = tables
   let crc = ~seed
   let i = start
+  if (end - start >= wordsFromBytes) {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+    for (const stop = end - 7; i < stop; i += 8) {
+      crc = sliced(1024, crc ^ view.getInt32(i, true)) ^ sliced(0, view.getInt32(i + 4, true))
+    }
+  }
   for (const stop = end - 7; i < stop; i += 8) {
     const low =
       crc ^

@@ -173,24 +173,28 @@ export async function replaySegments(found: readonly FoundSegment[], newestCopy?
   let live = 0
   let end = segmentHeaderBytes
   let fault: string | undefined
-  for (const segment of found) {
-    if (segment.seed === undefined) break
-    if (segment.missing > 0) throw cutOff(segment)
-    const read = readFrames(replay, await contentOf(segment), segment.seed, segment.number)
-    fault ??= read.fault
-    if (read.end === segmentHeaderBytes) break
+  let behind: Frame[] = []
+  let stale: number[] = []
+  // Each file is read once, into the same buffer.
+  const buffer = new Uint8Array(Math.max(0, ...found.map(({ file }) => file.size)))
+  for (const [position, segment] of found.entries()) {
+    const { seed } = segment
+    if (seed === undefined) continue
+    const mayContinue = position === live
+    if (mayContinue && segment.missing > 0) throw cutOff(segment)
+    const bytes = await contentOf(segment, buffer)
+    const read = mayContinue ? readFrames(replay, bytes, seed, segment.number) : undefined
+    fault ??= read?.fault
+    if (read === undefined || read.end === segmentHeaderBytes) {
+      behind.push(...framesFrom(bytes, segmentHeaderBytes, seed))
+      continue
+    }
     live++
     end = read.end
+    behind = framesFrom(bytes, end, seed)
+    stale = behind.map((frame) => frame.offset)
   }
   if (live === 0) throw new StoreError('CORRUPT', `open the raft log: its beginning is damaged${lostAdvice}`)
-  const behind: Frame[] = []
-  const stale: number[] = []
-  for (const [position, segment] of found.entries()) {
-    if (position < live - 1 || segment.seed === undefined) continue
-    const frames = framesFrom(await contentOf(segment), position < live ? end : segmentHeaderBytes, segment.seed)
-    if (position < live) stale.push(...frames.map((frame) => frame.offset))
-    behind.push(...frames)
-  }
   // A copy from an older term belongs to a log that a recovery has replaced.
   const copied = newestCopy === undefined || newestCopy.hard.term < replay.hard.term ? [] : [newestCopy]
   const proofs = copied.map((frame) => ({ ...frame, synced: frame.sequence, watermark: frame.last }))
@@ -210,8 +214,8 @@ function cutOff({ number, missing }: FoundSegment): StoreError {
   return new StoreError('DATA_LOST', `open the raft log: ${what}${lostAdvice}`)
 }
 
-export async function contentOf({ file }: FoundSegment): Promise<Uint8Array> {
-  const bytes = new Uint8Array(file.size)
+export async function contentOf({ file }: FoundSegment, buffer = new Uint8Array(file.size)): Promise<Uint8Array> {
+  const bytes = buffer.subarray(0, file.size)
   return bytes.subarray(0, await file.read(bytes, 0))
 }
 

@@ -15,7 +15,7 @@ describe('crc32c', () => {
   })
 
   it('continues from the checksum of what came before, at any split', () => {
-    const bytes = Uint8Array.from({ length: 61 }, (_, i) => (i * 37) & 0xff)
+    const bytes = Uint8Array.from({ length: 601 }, (_, i) => (i * 37 + (i >> 3)) & 0xff)
     const whole = crc32c(bytes)
     for (let at = 0; at <= bytes.length; at++) {
       expect(crc32c(bytes.subarray(at), crc32c(bytes.subarray(0, at)))).to.equal(whole)

@@ -123,8 +123,8 @@ const replication: readonly Mutant[] = [
     ['(this.session % lossStep) + ((losses % lossesMax) + 1) * lossStep', 'this.session + 0 * (losses + lossesMax)'],
   ),
   mutant('a log that lost the end of a file is opened', 'meta/wal/replay.js', segments, [
-    'if (segment.missing > 0)',
-    'if (segment.missing < 0)',
+    'segment.missing > 0',
+    'segment.missing < 0',
   ]),
   mutant('heartbeats carry the whole commit index', 'core/raft/leader.js', raft, [
     'Math.min(progress.match, state.log.commit)',

@@ -860,6 +860,22 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastBackupStale", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
+  - name: an export that stays unproven
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x90'
+      - series: 'holdfast_rescue_problem{job="holdfast",instance="m1"}'
+        values: '1+0x90'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 50m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 70m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastRescueUnproven", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
   - name: held space and a backup that was given up
     interval: 1m
     input_series:

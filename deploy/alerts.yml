@@ -258,6 +258,16 @@ groups:
           description: 'The loss of all meta nodes would lose every change since the last backup. "holdfast status" gives its age.'
           runbook: docs/operating/backup.md#stale-backups
 
+      - alert: HoldfastRescueUnproven
+        expr: max by (job) (holdfast_rescue_problem) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The weekly rehearsal of an export has failed, is skipped or is overdue'
+          description: 'The disks alone may not give the files back. "holdfast status" gives the cause.'
+          runbook: docs/operating/rescue.md#after-a-failure
+
       - alert: HoldfastBackupGivenUp
         expr: max by (job) (holdfast_backup_given_up_timestamp_seconds) > 0
         for: 15m

@@ -43,6 +43,7 @@ import { addVolumeCommands } from './volumes/volume-commands.ts'
 import { addClockCommands } from './admin/clock.ts'
 import { addDefaultsCommands } from './settings/defaults.ts'
 import { addAddressCommands } from './endpoint/address-commands.ts'
+import { addRehearseCommand } from './rescue/rehearse-command.ts'
 import { addEraseCommand } from './undo/erase-command.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
@@ -80,6 +81,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addReplicationCommands(program, surroundings)
   addArchiveCommands(program, surroundings)
   addTakeoverCommand(program, surroundings)
+  addRehearseCommand(program, surroundings)
   addMigrateCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addAddressCommands(program, surroundings)

@@ -130,6 +130,8 @@ export const metricTable = {
   holdfast_available_bytes: gauge('leader', 'Space available for new chunks. A shared filesystem counts once.'),
   holdfast_backup_last_timestamp_seconds: gauge('leader', 'When the last verified metadata backup finished, or 0.'),
   holdfast_backup_stale: gauge('leader', '1 while the status has the notice BACKUP_STALE.'),
+  holdfast_rescue_age_seconds: gauge('leader', 'Time since a machine last proved that its own disks give files back.'),
+  holdfast_rescue_problem: gauge('leader', '1 while the rehearsal of an export has failed, is skipped or is overdue.'),
   holdfast_backup_kept_until_timestamp_seconds: gauge('leader', 'Until when the data of the newest backup is kept.'),
   holdfast_journal_lag_seconds: gauge('leader', 'How far the metadata journal of the slowest member is behind.'),
   holdfast_backup_given_up_timestamp_seconds: gauge('leader', 'When data of the newest backup was given up, or 0.'),

@@ -48,6 +48,7 @@ import { logFaultOf } from '../model/members/log-faults.ts'
 import { workOf } from '../wire/task-reports.ts'
 import { scrubProgress } from '../model/disks/scrub.ts'
 import { endpointOf } from './endpoint/admin.ts'
+import { rescueStatusOf } from './rescue/admin.ts'
 import { undoStatusOf } from './undo/admin.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
@@ -313,6 +314,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     backup: backupClaimOf(reply.backup),
     ...(reply.endpoint && { endpoint: endpointOf(reply.endpoint) }),
     ...(reply.undo && { undo: undoStatusOf(reply.undo) }),
+    ...(reply.rescue && { rescue: rescueStatusOf(reply.rescue) }),
     lastBackup: reply.lastBackup ? lastBackupOf(reply.lastBackup) : null,
     space: reply.space ? spaceOf(reply.space) : null,
     incidents: reply.incidents.map(incidentOf),

@@ -139,6 +139,7 @@ export const metaCalls = {
   claimBackup: other('ClaimBackup', 'leader', 'holdfast:Backup', v1.ClaimBackupRequest, v1.ClaimBackupReply),
   reportHistory: other('ReportHistory', 'leader', 'holdfast:Backup', v1.ReportHistoryRequest, v1.ReportHistoryReply),
   reportJournal: other('ReportJournal', 'leader', 'holdfast:Backup', v1.ReportJournalRequest, v1.Empty),
+  directRescue: other('DirectRescue', 'leader', 'holdfast:Backup', v1.DirectRescueRequest, v1.DirectRescueReply),
   seekManifest: client('SeekManifest', 'reads', 'per-object', v1.SeekManifestRequest, v1.SeekManifestReply),
   getPairing: other('GetPairing', 'leader', 's3:GetReplicationConfiguration', v1.NameRequest, v1.PairingReply),
   changePairing: other(

@@ -11,6 +11,7 @@ import { backups } from './features/backups.ts'
 import { fullDisks } from './features/full-disks.ts'
 import { leveldb } from './features/leveldb.ts'
 import { objects } from './features/objects.ts'
+import { rescue } from './features/rescue.ts'
 import { restarts } from './features/restarts.ts'
 import { s3 } from './features/s3.ts'
 import { stripes } from './features/stripes.ts'
@@ -20,7 +21,7 @@ import type { Tally } from './tally.ts'
 import type { Context, Feature, Loop } from './types.ts'
 
 /** The restore from the backups comes last, because it replaces the cluster. */
-const allFeatures = [objects, s3, undo, fullDisks, stripes, uploads, leveldb, restarts, archive, backups]
+const allFeatures = [objects, s3, undo, fullDisks, stripes, uploads, leveldb, rescue, restarts, archive, backups]
 /** A run whose events are still lacking this long after its time fails. */
 const overtimeMs = 10 * 60_000
 const progressMs = 60_000

@@ -29,6 +29,7 @@ const codesOfAlerts: Readonly<Record<string, readonly [HealthCodeName, ...Health
   HoldfastDisksFull: ['SPACE_LOW'],
   HoldfastSpaceHeld: ['DELETES_HELD', 'SPACE_LOW'],
   HoldfastBackupStale: ['BACKUP_STALE'],
+  HoldfastRescueUnproven: ['REHEARSAL_FAILED', 'REHEARSAL_SKIPPED', 'REHEARSAL_OVERDUE'],
   HoldfastBackupGivenUp: ['BACKUP_GIVEN_UP'],
   HoldfastNodeAddressWrong: ['NODE_ADDRESS'],
   HoldfastPutsRefused: ['PUTS_REFUSED'],

@@ -17,7 +17,7 @@ const exempt: Readonly<Record<string, string>> = {
     sdk/volumes/engine/shortage.ts sdk/volumes/engine/writes.ts sdk/volumes/open-volume.ts sdk/volumes/outages.ts
     sdk/wan/ sdk/write/ storage/combine/ storage/copy/ storage/engine/space/write-budget.ts
     storage/heartbeat/orders.ts storage/rpc/
-    sdk/endpoint/ sdk/fsck/ sdk/rewind/ sdk/releases/ meta/control/disks/node-disks.ts meta/control/members/first-attach.ts
+    sdk/endpoint/ sdk/fsck/ sdk/rewind/ sdk/rescue/ sdk/releases/ meta/control/disks/node-disks.ts meta/control/members/first-attach.ts
     replication/archive/admin/ replication/takeover/ sdk/refill/ drivers/tls/dialer.ts drivers/in-process/`,
   'It is a step of a task that another file records.': `
     replication/flow/ replication/jobs/lease.ts replication/migration/ replication/offsite/ replication/s3/

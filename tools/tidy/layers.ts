@@ -97,6 +97,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'cli/bucket-settings.ts',
       'cli/erasure/text.ts',
       'cli/undo/text.ts',
+      'cli/rescue/text.ts',
       'cli/replication/lag-tables.ts',
       'cli/volumes/tables.ts',
       'sdk/api/replication/job-types.ts',

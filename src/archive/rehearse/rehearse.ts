@@ -1,65 +1,43 @@
 /** A rehearsal: checks the files of a point, and then restores it within a space budget (docs/operating/archive-rehearsal.md). */
 
 import type { RehearsalReport } from '../../model/archive/state.ts'
-import { showBytes } from '../../model/disks/space.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { jobLimits } from '../../model/replication/jobs.ts'
-import { Scope, throwIfAborted } from '../../sdk/call/scope.ts'
+import { throwIfAborted } from '../../sdk/call/scope.ts'
 import type { RehearsalRequest } from '../job/ports.ts'
 import { stateBytesOf } from '../restore/space.ts'
 import type { ArchiveEnv } from '../types.ts'
+import { sampleBytesMax, withinBudget } from './budget.ts'
 import { checkPresence } from './presence.ts'
 import { type Findings, scrub } from './scrub.ts'
-import type { OnProgress, TrialResult, TrialSite } from './types.ts'
+import type { TrialResult, TrialSite } from './types.ts'
 
 type RehearsalEnv = Pick<ArchiveEnv, 'clock' | 'crypto' | 'log'>
 
-const sampleBytesMax = 256 * 2 ** 20
 /** For the nodes' own files and the smallest sample. */
 const baseBytes = 256 * 2 ** 20
-const lookMs = 500
-const stallMs = 3_600_000
 
-/** The budget is half of the room. Other writers count too, so the live cluster always keeps the other half. */
-async function withinBudget(
+function restoreWithinBudget(
   { clock }: RehearsalEnv,
-  request: RehearsalRequest,
+  { point, signal, onProgress }: RehearsalRequest,
   site: TrialSite,
   { onDamage }: Findings,
 ): Promise<TrialResult> {
-  const budgetBytes = Math.max(0, await site.roomBytes()) / 2
-  const stateBytes = stateBytesOf(request.point.image)
-  const noSpace = (needs: string): StoreError => {
-    const budget = `${showBytes(budgetBytes)}, which is half of the free space on the archiver's disk`
-    return new StoreError('NO_SPACE', `it needs ${needs} ${budget}: free some space, or add a disk`)
-  }
-  if (stateBytes + baseBytes > budgetBytes) throw noSpace(`about ${showBytes(stateBytes + baseBytes)}, but may use`)
-  const scope = new Scope(clock, { signal: request.signal }, 'rehearse')
-  let progressMs = clock.monotonicMs()
-  let isLooking = false
-  const look = (): void => {
-    timer = clock.after(lookMs, look)
-    if (clock.monotonicMs() - progressMs > stallMs)
-      scope.abort(new StoreError('TIMEOUT', 'the restore made no progress for an hour'))
-    if (isLooking) return
-    isLooking = true
-    site.roomBytes().then(
-      (roomBytes) => (roomBytes < budgetBytes ? scope.abort(noSpace('more than')) : void (isLooking = false)),
-      (error: unknown) => scope.abort(asStoreError(error, 'measure the free space')),
-    )
-  }
-  let timer = clock.after(lookMs, look)
-  const onProgress: OnProgress = (count) => {
-    progressMs = clock.monotonicMs()
-    request.onProgress(count)
-  }
-  try {
-    const sampleBytes = Math.min(sampleBytesMax, (budgetBytes - stateBytes) / 8)
-    return await site.run({ sampleBytes, onProgress, onDamage }, scope.signal)
-  } finally {
-    timer.cancel()
-    scope.close()
-  }
+  const stateBytes = stateBytesOf(point.image)
+  const place = { clock, signal, disk: "the archiver's disk", roomBytes: () => site.roomBytes() }
+  return withinBudget(place, stateBytes + baseBytes, (budget) =>
+    site.run(
+      {
+        sampleBytes: Math.min(sampleBytesMax, (budget.bytes - stateBytes) / 8),
+        onProgress: (count) => {
+          budget.progressed()
+          onProgress(count)
+        },
+        onDamage,
+      },
+      budget.signal,
+    ),
+  )
 }
 
 function verdictOf(damaged: number, error: StoreError | undefined): Pick<RehearsalReport, 'outcome' | 'cause'> {
@@ -91,7 +69,7 @@ export async function rehearse(
       const problem = `the point lacks ${missing} of ${point.image.chunks} chunks`
       throw new StoreError('DATA_LOST', `${problem}: see "holdfast archive status" and "holdfast fsck"`)
     }
-    if (damaged.size === 0) trial = await withinBudget(env, request, site, found)
+    if (damaged.size === 0) trial = await restoreWithinBudget(env, request, site, found)
   } catch (thrown) {
     throwIfAborted(signal)
     error = asStoreError(thrown, 'rehearse')

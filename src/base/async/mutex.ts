@@ -5,6 +5,10 @@ import { type Release, Semaphore } from './semaphore.ts'
 export class Mutex {
   readonly #semaphore = new Semaphore(1)
 
+  get isLocked(): boolean {
+    return !this.#semaphore.isIdle
+  }
+
   /** Resolves to the release function when the lock is free. */
   acquire(signal?: AbortSignal): Promise<Release> {
     return this.#semaphore.acquire(1, signal)

@@ -8,6 +8,7 @@ import type { BackupClaim } from '../../sdk/api/space-types.ts'
 import { repairRoomOf } from '../../sdk/disks/repair-room.ts'
 import { showUsable } from '../erasure/text.ts'
 import { plural, showBytes, showTime } from '../format.ts'
+import { showRescue } from '../rescue/text.ts'
 import { showUndoStatus } from '../undo/text.ts'
 
 /** The disks whose space counts: those that have reported, have not failed, and are on a node that is not down. */
@@ -53,7 +54,9 @@ export function showSpaceLines(status: ClusterStatus): string[][] {
   if (forecast !== '') lines.push(['  lasts', forecast])
   if (status.undo) lines.push(['undo', showUndoStatus(status.undo)])
   const backup = showLastBackup(status)
-  return backup === undefined ? lines : [...lines, ['backup', backup]]
+  if (backup !== undefined) lines.push(['backup', backup])
+  const rescue = showRescue(status)
+  return rescue === undefined ? lines : [...lines, ['rescue', rescue]]
 }
 
 /** One line for `doctor`, or none while that is not known. */

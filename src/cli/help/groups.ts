@@ -60,7 +60,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'deletes',
     'replication',
   ],
-  'Test and measure:': ['drill', 'bench'],
+  'Test and measure:': ['drill', 'rehearse', 'bench'],
   'Set up and learn:': ['apply', 'migrate', 'env', 'profile', 'completion', 'help'],
 }
 

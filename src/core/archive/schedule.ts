@@ -9,6 +9,8 @@ const minuteMs = 60_000
 const hourMs = 60 * minuteMs
 const dayMs = 24 * hourMs
 const firstRehearsalMs = 5 * minuteMs
+/** A rehearsal is overdue this long after it was due. */
+export const rehearsalGraceMs: number = 2 * dayMs
 /** A store that damages every file must not cause an endless series of points and rehearsals. */
 const quickRehearsalsMax = 3
 const discardAttempts = 3
@@ -35,9 +37,13 @@ export function isDiscarding({ discardRequest = 0 }: ArchiveSpec, { runs }: Arch
   return discardRequest > 0 && isUnanswered === true && (failure?.count ?? 0) < discardAttempts
 }
 
+export function rehearsalRetryMs(failures: number): number {
+  return Math.min(dayMs, hourMs * 2 ** (failures - 1))
+}
+
 /** The first retries are quick, because an election can fail a task. */
 function retryMs(task: ArchiveTask, failures: number, intervalMs: number): number {
-  if (task === 'rehearsal') return Math.min(dayMs, hourMs * 2 ** (failures - 1))
+  if (task === 'rehearsal') return rehearsalRetryMs(failures)
   const longestMs = task === 'point' ? intervalMs / 4 : task === 'prune' ? hourMs : 5 * minuteMs
   return Math.min(longestMs, 2000 * 4 ** (failures - 1))
 }

@@ -15,7 +15,7 @@ import { asStoreError } from '../../model/errors.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import { isPostdated } from '../meta/time/hold.ts'
 import { withDamage } from './damage.ts'
-import { dueInMs, intervalOf } from './schedule.ts'
+import { dueInMs, intervalOf, rehearsalGraceMs } from './schedule.ts'
 
 type JudgedJob = Omit<Job, 'kind' | 'number' | 'bucket' | 'revision'>
 
@@ -32,7 +32,6 @@ const absentAfterMs = 45_000
 /** With a short interval, a restart of the machines must not make a point late. */
 const pointGraceMsMin = 5 * 60_000
 const dayMs = 86_400_000
-const rehearsalGraceMs = 2 * dayMs
 
 /** A time in the future could hide a stall for years, so it counts as too old. */
 function isOlder(timeMs: number, limitMs: number, nowMs: number): boolean {

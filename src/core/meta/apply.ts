@@ -87,6 +87,7 @@ import { erase } from './undo/erase.ts'
 import { setUndo } from './undo/period.ts'
 import { forgetKept } from './undo/queue.ts'
 import { saveMassDeletes } from './mass-delete/execute.ts'
+import { rescueKey, rescueRecord } from './rescue/schema.ts'
 
 interface EntryPosition {
   readonly index: number
@@ -305,6 +306,7 @@ type ClusterKind =
   | 'saveMassDeletes'
   | 'setBackupClaims'
   | 'setLastBackups'
+  | 'setRescue'
   | 'inSession'
   | 'maintain'
   | 'endMaintenance'
@@ -428,6 +430,8 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return tx.put(keys.gateways(), gatewaysRecord, { gateways: command.gateways })
     case 'setLastBackups':
       return tx.put(keys.lastBackups(), lastBackupsRecord, command.record)
+    case 'setRescue':
+      return tx.put(rescueKey, rescueRecord, command.record)
     case 'saveMassDeletes':
       return saveMassDeletes(tx, command)
     case 'setSpaceHistory':

@@ -22,9 +22,9 @@ export async function removeOldFolders(directory: string, jobs: readonly Job[], 
 }
 
 /** Call it only while no rehearsal runs in `directory`. */
-export async function removeRehearsals(directory: string): Promise<void> {
+export async function removeRehearsals(directory: string, prefix: string = rehearsalPrefix): Promise<void> {
   for (const name of await readdir(directory).catch(() => [])) {
-    if (name.startsWith(rehearsalPrefix))
+    if (name.startsWith(prefix))
       await rm(join(directory, name), { recursive: true, force: true }).catch(() => undefined)
   }
 }

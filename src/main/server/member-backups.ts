@@ -1,14 +1,19 @@
-/** Connects the backups of a member to its disks and its meta node. */
+/** Connects the backups of a member, and their rehearsal, to its disks and its meta node. */
 
+import { Mutex } from '../../base/async/mutex.ts'
+import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import { createNodeEntropy } from '../../drivers/system/entropy.ts'
 import { createXxHasher } from '../../drivers/system/hasher.ts'
+import { Rehearser } from '../../export/rehearse/rehearser.ts'
 import { addressOf } from '../../model/address.ts'
 import { memberAddresses } from '../../model/enrollment/machines.ts'
 import type { Env } from '../../ports/env.ts'
 import { type FormerMemberOptions, reportOldFiles } from '../../server/backups/former-member.ts'
 import { runKeeper } from '../../server/backups/keep-backups.ts'
 import { MemberBackups } from '../../server/backups/member-backups.ts'
+import { securityFiles } from '../local/security-files.ts'
 import { dataDirectory, diskDirectory } from '../node/directories.ts'
+import { exportTrials } from '../rehearsal/export-trials.ts'
 import { certificateOf, type Layout } from './child-arguments.ts'
 import { withOwnClient } from './own-client.ts'
 
@@ -26,10 +31,17 @@ export function memberBackups(
     const own = { ...env, hasher: await createXxHasher(), entropy: createNodeEntropy() }
     const disks = layout.settings.disks.map((path) => diskDirectory(path))
     if (memberId !== undefined) {
-      await withOwnClient(env, meta, certificateOf(settings, 'meta', memberId), (store, net) => {
+      await withOwnClient(env, meta, certificateOf(settings, 'meta', memberId), async (store, net) => {
         const member = { net, address, clusterId }
-        const places = { data: dataDirectory(dir), disks, check: { memberId, restartMember } }
-        return runKeeper(own, { ...options, ...places, store, member, intervalMs }, signal)
+        const scratchTurn = new Mutex()
+        const places = { data: dataDirectory(dir), disks, check: { memberId, restartMember, scratchTurn } }
+        const site = exportTrials(securityFiles(dir).masterKey)
+        const onFailed = (): void => void options.changes?.dispatchEvent(new Event('change'))
+        const rehearsal = { store, machine: options.machine, clusterId, disks, scratchTurn, site, onFailed }
+        await Promise.all([
+          runKeeper(own, { ...options, ...places, store, member, intervalMs }, signal),
+          new Rehearser({ ...own, crypto: nodeCrypto }, rehearsal, signal).run(),
+        ])
       })
     } else if (gatewayId !== undefined) {
       const files = certificateOf(settings, 'gateway', gatewayId)

@@ -234,6 +234,7 @@ export const callRules: CallRules = {
   claimDownloads: { needs: () => [], request: withReadableManifests },
   claimBackup: { subject: ({ step }) => `backup ${step.slice(0, 16)}` },
   reportJournal: { readsOnly: true },
+  directRescue: { readsOnly: true },
   commitChunks: {
     lease: ({ lease }) => lease,
     request: withCommitId,

@@ -82,6 +82,7 @@ import { mayReadObjectChunks } from '../security/raw-chunks.ts'
 import { createDiskCalls } from '../control/disks/calls.ts'
 import { createMachineCalls } from '../control/members/calls.ts'
 import { createClaimCalls } from '../control/claims/calls.ts'
+import { createRescueCalls } from '../control/rescue/calls.ts'
 import { createUsageCalls } from '../usage/calls.ts'
 import { createDefaultsCalls } from './admin/defaults-calls.ts'
 import { createMasterKeyCalls } from '../keys/calls.ts'
@@ -155,6 +156,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createTaskCalls(deps),
     ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),
+    ...createRescueCalls(deps),
     ...createHistoryCalls(deps),
     ...createUsageCalls(deps, barrier),
     ...createMachineCalls(deps),

@@ -6,7 +6,11 @@ const common = {
   page: 'archive.md#when-an-alert-arrives',
 } as const
 const ofPoints = { ...common, verify: '`holdfast archive run --wait` makes a complete point.' } as const
-const ofRehearsals = { ...common, verify: '`holdfast archive rehearse --wait` passes.' } as const
+const ofRehearsals = {
+  ...common,
+  check: '`holdfast archive status` shows the cause for an archive. For an export, the message names it.',
+  verify: '`holdfast archive rehearse --wait` passes. For an export, `holdfast rehearse` passes.',
+} as const
 const notice = 'This is a notice: it does not change the verdict.'
 
 export const archiveCodes = {
@@ -94,17 +98,19 @@ export const archiveCodes = {
   },
   REHEARSAL_FAILED: {
     ...ofRehearsals,
-    meaning: 'The last trial restore from an archive failed, so a real one may fail too.',
-    act: 'If files are damaged or missing, `holdfast archive run --wait` sends their content again. Check the disks and the expiry rules of the store. If it happens again, add a second archive at another store.',
+    meaning:
+      "The last trial restore from an archive, or trial export from a machine's own disks, failed. A real one may fail too.",
+    act: 'After a failed export, the machine takes a new backup and tries again. If that fails too, check its disks with `holdfast disk ls` and `holdfast fsck --deep`. If files of an archive are damaged or missing, `holdfast archive run --wait` sends their content again. Check the disks and the expiry rules of the store. If it happens again, add a second archive at another store.',
   },
   REHEARSAL_SKIPPED: {
     ...ofRehearsals,
-    meaning: 'The last trial restore from an archive could not start, usually for lack of space.',
+    meaning: 'The last trial restore from an archive, or trial export, could not start, usually for lack of space.',
     act: 'Remove the cause that the message names.',
   },
   REHEARSAL_OVERDUE: {
     ...ofRehearsals,
-    meaning: 'An archive has passed no trial restore for nine days, or none within two days of its first point.',
-    act: 'Start one with `holdfast archive rehearse`. If it does not end, read `logs/archiver.log` on the machines with a meta node.',
+    meaning:
+      'An archive has passed no trial restore for nine days, or none within two days of its first point. Or no machine has passed a trial export for nine days, or within the first three.',
+    act: 'Start one with `holdfast archive rehearse`. If it does not end, read `logs/archiver.log` on the machines with a meta node. For an export, run `holdfast rehearse`.',
   },
 } as const

@@ -35,6 +35,7 @@ import { createMasterKeyAdmin } from '../master-key/admin.ts'
 import { isInStatus } from '../call/existence.ts'
 import { forLongWork } from '../call/long-work.ts'
 import { createEndpointAdmin } from '../endpoint/admin.ts'
+import { createRescueAdmin } from '../rescue/admin.ts'
 import { createUndoAdmin } from '../undo/admin.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
@@ -135,6 +136,7 @@ export function createAdmin(
     drills: createDrillsAdmin(env, meta),
     defaults: createDefaultsAdmin(env, meta),
     undo: createUndoAdmin(env, meta),
+    rescue: createRescueAdmin(clock, meta),
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),
     nodes: createNodes(env, meta),

@@ -26,6 +26,7 @@ import type { HistoryEvidence, HistoryReport, HistoryVerdict } from '../../model
 import type { LogFault } from '../../model/members/log-faults.ts'
 import type { WorkProgress } from '../../model/tasks/progress.ts'
 import type { EndpointAdmin, EndpointStatus } from '../endpoint/types.ts'
+import type { RescueAdmin, RescueStatus } from '../rescue/types.ts'
 import type { UndoAdmin, UndoStatus } from '../undo/types.ts'
 
 export interface StatusDisk {
@@ -247,6 +248,8 @@ export interface ClusterStatus {
   readonly endpoint?: EndpointStatus
   /** Absent below cluster version 6. */
   readonly undo?: UndoStatus
+  /** Absent below cluster version 6, and without `holdfast server`. */
+  readonly rescue?: RescueStatus
   /** Null when there is no leader, it runs an older version, or no disk has reported to it. */
   readonly space: SpaceUsage | null
   /** Open and recently closed incidents, newest first, without their decisions. */
@@ -546,6 +549,7 @@ export interface Admin extends ClockAdmin, TaskAdmin, EnrollmentAdmin {
   readonly meta: MetaAdmin
   readonly defaults: DefaultsAdmin
   readonly undo: UndoAdmin
+  readonly rescue: RescueAdmin
   readonly drills: DrillsAdmin
   readonly releases: ReleasesAdmin
   readonly quotas: QuotaAdmin

@@ -56,7 +56,7 @@ export interface KeeperOptions {
   /** The machine's own meta node. Without it, no journal is kept. */
   readonly member?: (MemberLink & { readonly clusterId: string }) | undefined
   /** Without it, or without `data` and `member`, the backups are not checked against each other. */
-  readonly check?: Pick<CheckOptions, 'memberId' | 'restartMember'> | undefined
+  readonly check?: Pick<CheckOptions, 'memberId' | 'restartMember' | 'scratchTurn'> | undefined
   /** Default one hour, at most a day. */
   readonly intervalMs?: number | undefined
   /** A backup above this size is taken only at this longer interval, and is not read again after a start. */

@@ -8,6 +8,7 @@
  */
 
 import { brokenAssertionIn } from '../../base/assert.ts'
+import type { Mutex } from '../../base/async/mutex.ts'
 import { Backoff } from '../../base/backoff.ts'
 import { utf8 } from '../../base/bytes.ts'
 import { divergedFile } from '../../meta/common/repair-files.ts'
@@ -35,6 +36,7 @@ import { checkStoreName, ScratchState } from './scratch-state.ts'
 /** A wrong state is reported this often, so that the task counts as failing. */
 const reportMs = 10_000
 const stopPollMs = 2000
+const busyPollMs = 10_000
 const advice = 'See docs/operating/metadata.md, Wrong records'
 const retry = { firstMs: 1000, maxMs: 3_600_000 }
 /** The other member waits 30 s for its reader. */
@@ -50,6 +52,8 @@ export interface CheckOptions {
   readonly disks: readonly DiskDirectory[]
   /** Stops the meta node, checks its directory and starts it. */
   readonly restartMember: () => Promise<void>
+  /** Shared with the rehearsal of an export, so that the machine loads one copy of the metadata at a time. */
+  readonly scratchTurn?: Mutex | undefined
   /** The newest backup is damaged, or holds a state that has been replaced. */
   readonly onNeedsBackup: () => void
   /** An older backup may now be pruned. */
@@ -172,7 +176,12 @@ export class StateChecker {
     if (planned.base === undefined || planned.target === undefined) return retry.maxMs
     const journals = await this.#journals()
     if (!isReached(planned.target, journals)) throw new StoreError('UNAVAILABLE', 'the journal is behind the backup')
-    await this.#checkAndRecord(record, planned.base, planned.target, journals)
+    const { base, target } = planned
+    const { scratchTurn } = this.#options
+    // The backups may be pruned during a wait, so the check is planned again.
+    if (scratchTurn?.isLocked === true) return busyPollMs
+    const check = (): Promise<void> => this.#checkAndRecord(record, base, target, journals)
+    await (scratchTurn === undefined ? check() : scratchTurn.run(check))
     return 0
   }
 

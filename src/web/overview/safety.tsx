@@ -1,5 +1,6 @@
 /** What protects the data: the failures that the cluster survives, the last backup, and the copies elsewhere. */
 
+import { showRescue } from '../../cli/rescue/text.ts'
 import type { VNode } from 'preact'
 import { archiveFacts, showArchiveTitle } from '../../cli/archive/facts.ts'
 import { showFailureTolerance } from '../../cli/can-lose.ts'
@@ -41,12 +42,14 @@ function showClaim({ state, keptUntilMs, givenUpMs, automatic }: NonNullable<Clu
   return `kept ${automatic === true ? `at least ${until}` : `${until} or the next manual backup`}, while space allows`
 }
 
-export function Backup({ status: { lastBackup: last, backup: claim } }: StatusProps): VNode {
+export function Backup({ status }: StatusProps): VNode {
+  const { lastBackup: last, backup: claim } = status
   const holders = last?.machines.flatMap(({ machine, stale }) => (stale ? [] : [machine])).sort() ?? []
   const facts = [
     ['Taken', last && `${showTime(last.createdMs)} UTC`],
     ['Recent on', holders.join(', ')],
     ['Its data', claim && showClaim(claim)],
+    ['Rescue', showRescue(status)],
   ].filter(([, text]) => text)
   return (
     <Panel title="Last verified backup" note="of the metadata">

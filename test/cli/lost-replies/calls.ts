@@ -83,6 +83,7 @@ const backgroundCalls: Partial<Record<SessionCall, string>> = {
   claimDownloads: 'it renews a claim',
   announceGateway: 'it is a heartbeat',
   reportJournal: 'it is a heartbeat',
+  directRescue: 'rehearsals are numbered, and each step is repeated anyway',
   reportTasks: 'it is a heartbeat',
   reportHistory: 'the same files get the same verdict',
   reportReplica: 'it only makes a storage node verify a replica',

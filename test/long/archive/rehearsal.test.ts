@@ -11,7 +11,6 @@ import { openArchive } from '../../../src/archive/store/open.ts'
 import { readArchiveAccess } from '../../../src/cli/archive/access.ts'
 import { readMasterKeys } from '../../../src/config/secrets.ts'
 import { openFiles } from '../../../src/main/archiver/files.ts'
-import type { TrialMessage } from '../../../src/main/archiver/rehearsal/messages.ts'
 import { archivesOf, type Rehearsal, type Store } from '../../../src/main/index.ts'
 import { env } from '../../archive/store/kit.ts'
 import { httpReceiver } from '../../support/alerts/receivers.ts'
@@ -116,8 +115,8 @@ requires('minio').describe('long: the rehearsal of an archive', () => {
       stdio: 'ignore',
     })
     child.send({ access, masterKeys, point, sampleBytes: 0 })
-    const told = await new Promise<TrialMessage>((resolve) => {
-      child.on('message', (message: TrialMessage) => message.kind === 'progress' || resolve(message))
+    const told = await new Promise((resolve) => {
+      child.on('message', (message: { kind: string }) => message.kind === 'event' || resolve(message))
     })
     child.disconnect()
     await once(child, 'exit')

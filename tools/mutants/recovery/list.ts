@@ -6,6 +6,7 @@ import { assertions } from './assertions.ts'
 import { diskChanges } from './disk-changes.ts'
 import { marks } from './marks.ts'
 import { metaDamage } from './meta-damage.ts'
+import { rescue } from './rescue.ts'
 import { restore } from './restore.ts'
 import { start } from './start.ts'
 import { undo } from './undo.ts'
@@ -17,6 +18,7 @@ export const recovery: readonly Mutant[] = [
   ...diskChanges,
   ...marks,
   ...metaDamage,
+  ...rescue,
   ...restore,
   ...start,
   ...undo,

@@ -26,7 +26,7 @@ export const backupClaimsRecord = extended(
 )
 
 /** One moment, by cluster time and by confirmed time. */
-const backupDate = struct({ wallMs: uint, confirmedMs: uint })
+export const backupDate = struct({ wallMs: uint, confirmedMs: uint })
 export type BackupDate = TypeOf<typeof backupDate>
 
 /** `machine` is empty and `intervalMs` is 0 for the operator's backup. */

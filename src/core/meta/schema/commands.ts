@@ -59,6 +59,7 @@ import { refillCommands } from '../refill/schema.ts'
 import { summaryCommands } from '../summaries/schema.ts'
 import { undoCommands } from '../undo/schema.ts'
 import { type Displaced, massDeleteCommands } from '../mass-delete/schema.ts'
+import { rescueCommands } from '../rescue/schema.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -354,6 +355,7 @@ const commands = {
   ...roleCommands,
   ...alertCommands,
   ...massDeleteCommands,
+  ...rescueCommands,
   ...memberCommands,
   ...backupCommands,
   ...undoCommands,

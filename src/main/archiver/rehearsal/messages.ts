@@ -1,9 +1,8 @@
-/** What the archiver and the process of a rehearsal send each other. Keys travel only here, and reach no file. */
+/** What the archiver and the process of a rehearsal send each other. */
 
-import type { OnProgress, TrialResult } from '../../../archive/rehearse/types.ts'
+import type { OnProgress } from '../../../archive/rehearse/types.ts'
 import type { Point } from '../../../archive/types.ts'
 import type { ArchiveAccess } from '../../../model/archive/spec.ts'
-import type { ErrorCode } from '../../../model/errors.ts'
 
 export interface TrialRequest {
   readonly access: ArchiveAccess
@@ -12,8 +11,6 @@ export interface TrialRequest {
   readonly sampleBytes: number
 }
 
-export type TrialMessage =
+export type TrialEvent =
   | { readonly kind: 'progress'; readonly count: Parameters<OnProgress>[0] }
   | { readonly kind: 'damage'; readonly name: string }
-  | { readonly kind: 'passed'; readonly result: TrialResult }
-  | { readonly kind: 'failed'; readonly code: ErrorCode; readonly message: string; readonly detail: string }

@@ -1,14 +1,11 @@
 /**
  * Records the last verified backup of each machine and of the operator, and reports when they are stale.
  *
- * Each date is kept by cluster time and by confirmed time (docs/RULES.md, rule 26), and the smaller age counts. So a jump
- * of the clock makes no backup stale, whether it is confirmed later or not. Below cluster version 4 the record lives only
- * in memory, and a new leader counts from its election.
+ * Below cluster version 4 the record lives only in memory, and a new leader counts from its election.
  */
 
 import { Semaphore } from '../../../base/async/semaphore.ts'
 import {
-  type BackupDate,
   type LastBackupRecord,
   type LastBackupsRecord,
   lastBackupsRecord,
@@ -22,6 +19,7 @@ import { backupAgeLimits, type BackupSchedule } from '../../../model/objects/bac
 import type { Sample } from '../../../ports/metrics.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { ageOf, corrected, dateNow } from './dates.ts'
 
 const minuteMs = 60_000
 const hourMs = 60 * minuteMs
@@ -58,8 +56,8 @@ export class BackupAges {
     return this.#change((record) => {
       const before = record?.backups ?? []
       if (before.some((one) => one.machine === machine && one.index > index)) return record
-      const date = this.#now()
-      const others = before.filter((one) => one.machine !== machine && this.#ageMs(one.date) < forgetMs)
+      const date = dateNow(this.#context)
+      const others = before.filter((one) => one.machine !== machine && ageOf(this.#context, one.date) < forgetMs)
       const backups = [{ machine, intervalMs, index, date }, ...others].slice(0, backupAgeLimits.machinesMax + 1)
       return { incarnation: this.#context.incarnation, since: date, backups }
     })
@@ -81,7 +79,7 @@ export class BackupAges {
     const entryOf = ({ index, date }: LastBackupRecord) => ({
       index,
       createdMs: date.wallMs,
-      ageMs: this.#ageMs(date),
+      ageMs: ageOf(this.#context, date),
     })
     const machines = this.#scheduled().map((one) => ({
       ...entryOf(one),
@@ -111,7 +109,7 @@ export class BackupAges {
     if (newest === undefined) return this.#idleMachinesFinding() ?? this.#operatorFinding()
     const recent = scheduled.filter((one) => this.#isRecent(one)).map(({ machine }) => machine)
     if (recent.length === 0) {
-      return `no machine has stored a metadata backup for ${showAge(this.#ageMs(newest.date))}: see the log of "holdfast server"`
+      return `no machine has stored a metadata backup for ${showAge(ageOf(this.#context, newest.date))}: see the log of "holdfast server"`
     }
     if (recent.length >= wanted) return undefined
     return `only ${recent.length} of ${wanted} meta machines (${recent.sort().join(', ')}) stored a recent metadata backup: see the log of "holdfast server" on the others`
@@ -130,7 +128,7 @@ export class BackupAges {
 
   #operatorFinding(): string | undefined {
     const record = this.#record
-    const ageMs = record === undefined ? 0 : this.#ageMs(record.since)
+    const ageMs = record === undefined ? 0 : ageOf(this.#context, record.since)
     if (ageMs <= backupAgeLimits.operatorMs || !this.#holdsData()) return undefined
     const finding =
       record?.backups.length === 0
@@ -148,7 +146,7 @@ export class BackupAges {
   }
 
   #isRecent({ date, intervalMs }: LastBackupRecord): boolean {
-    return this.#ageMs(date) <= backupAgeLimits.missedIntervals * intervalMs
+    return ageOf(this.#context, date) <= backupAgeLimits.missedIntervals * intervalMs
   }
 
   #members(): string[] {
@@ -169,20 +167,6 @@ export class BackupAges {
     return applied !== undefined && applied.objects + applied.chunks > 0
   }
 
-  #now(): BackupDate {
-    const context = this.#context
-    return { wallMs: Math.floor(context.env.clock.wallMs()), confirmedMs: Math.floor(context.confirmedMs()) }
-  }
-
-  #corrected({ wallMs, confirmedMs }: BackupDate): BackupDate {
-    return { wallMs: this.#context.startOf(wallMs), confirmedMs: this.#context.startOf(confirmedMs) }
-  }
-
-  #ageMs(date: BackupDate): number {
-    const [now, then] = [this.#now(), this.#corrected(date)]
-    return Math.max(0, Math.min(now.wallMs - then.wallMs, now.confirmedMs - then.confirmedMs))
-  }
-
   #reviewLater(): void {
     this.#context.after(reviewMs, () => {
       this.#reviewLater()
@@ -194,13 +178,15 @@ export class BackupAges {
   /** Starts the count for a cluster without a backup, and corrects the dates from before cluster time was set back. */
   #reviewed(record: LastBackupsRecord | undefined): LastBackupsRecord | undefined {
     if (record === undefined) {
-      return this.#holdsData() ? { incarnation: this.#context.incarnation, since: this.#now(), backups: [] } : undefined
+      return this.#holdsData()
+        ? { incarnation: this.#context.incarnation, since: dateNow(this.#context), backups: [] }
+        : undefined
     }
     const dates = [record.since, ...record.backups.map(({ date }) => date)]
-    const isCorrect = dates.every((date) => this.#corrected(date).wallMs === date.wallMs)
+    const isCorrect = dates.every((date) => corrected(this.#context, date).wallMs === date.wallMs)
     if (isCorrect && this.#isReplicated === this.#canReplicate()) return record
-    const backups = record.backups.map((one) => ({ ...one, date: this.#corrected(one.date) }))
-    return { ...record, since: this.#corrected(record.since), backups }
+    const backups = record.backups.map((one) => ({ ...one, date: corrected(this.#context, one.date) }))
+    return { ...record, since: corrected(this.#context, record.since), backups }
   }
 
   #canReplicate(): boolean {

@@ -5,6 +5,7 @@ import { appliedRecord } from '../../../core/meta/schema/records.ts'
 import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 import type { Garbage } from '../gc/garbage.ts'
 import type { Leases } from '../gc/leases.ts'
+import { RescueTurns } from '../rescue/turns.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { BackupAges } from './backup-ages.ts'
 import { BackupClaims } from './backups.ts'
@@ -16,6 +17,7 @@ export interface Claims {
   readonly backups: BackupClaims
   readonly backupAges: BackupAges
   readonly journals: JournalProgress
+  readonly rescue: RescueTurns
 }
 
 export function addClaims(context: LeaderContext, garbage: Garbage, leases: Leases): Claims {
@@ -34,5 +36,5 @@ export function addClaims(context: LeaderContext, garbage: Garbage, leases: Leas
     giveUp: ({ manifest, sinceMs }) => backups.giveUp(manifest, sinceMs),
     isGivenUp: () => backups.isGivenUp,
   })
-  return { downloads, backups, backupAges, journals }
+  return { downloads, backups, backupAges, journals, rescue: new RescueTurns(context) }
 }

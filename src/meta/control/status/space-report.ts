@@ -132,6 +132,7 @@ export class SpaceReport {
       ...this.#claims.backups.samples(),
       ...this.#claims.backupAges.samples(),
       ...this.#claims.journals.samples(),
+      ...this.#claims.rescue.samples(),
     ]
   }
 

@@ -115,6 +115,8 @@ function composeParts(
   const backupAges = sources.control.current?.claims.backupAges
   const journals = sources.control.current?.claims.journals
   const lastBackup = backupAges?.status()
+  const rescueTurns = sources.control.current?.claims.rescue
+  const rescue = rescueTurns?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
   const alerts = sources.alerts?.findings()
   const endpoint = endpointStatus(sources)
@@ -154,6 +156,7 @@ function composeParts(
       ...(backups?.notices() ?? []),
       ...(backupAges?.notices() ?? []),
       ...(journals?.notices() ?? []),
+      ...(rescueTurns?.notices() ?? []),
       ...(members?.notices() ?? []),
       ...security.notices,
       ...(jobs?.notices?.filter((notice) => notice !== noCopyOutside || applied.objects > 0) ?? []),
@@ -169,6 +172,7 @@ function composeParts(
     ...(backup && { backup }),
     ...(endpoint && { endpoint }),
     ...(lastBackup && { lastBackup }),
+    ...(rescue && { rescue }),
     gateways: gateways?.list().map((one) => ({ ...one, machine: gatewayMachines?.get(one.id) ?? '' })) ?? [],
     replication: jobs?.lags.map(lagEntry) ?? [],
     work: [

@@ -8,6 +8,7 @@ import type { TestMachine } from '../support/server/machines.ts'
 import type { Cluster, Shape } from './cluster.ts'
 import { archive } from './features/archive.ts'
 import { backups } from './features/backups.ts'
+import { exportFiles } from './features/export.ts'
 import { fullDisks } from './features/full-disks.ts'
 import { leveldb } from './features/leveldb.ts'
 import { objects } from './features/objects.ts'
@@ -21,7 +22,20 @@ import type { Tally } from './tally.ts'
 import type { Context, Feature, Loop } from './types.ts'
 
 /** The restore from the backups comes last, because it replaces the cluster. */
-const allFeatures = [objects, s3, undo, fullDisks, stripes, uploads, leveldb, rescue, restarts, archive, backups]
+const allFeatures = [
+  objects,
+  s3,
+  undo,
+  fullDisks,
+  stripes,
+  uploads,
+  leveldb,
+  rescue,
+  restarts,
+  archive,
+  exportFiles,
+  backups,
+]
 /** A run whose events are still lacking this long after its time fails. */
 const overtimeMs = 10 * 60_000
 const progressMs = 60_000

@@ -1,6 +1,16 @@
 /** `holdfast export` on the disk of a default server that was killed and has lost its system disk. The tests run in order. */
 
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { content } from '../support/content.ts'
@@ -74,6 +84,9 @@ describe('real processes: export', () => {
       await store.delete('files', 'deleted')
     })
     await untilJournaled(one)
+    mkdirSync(machine.path('vault'))
+    await one.ok(`archive add --to ${machine.path('vault')} --shared-filesystem`)
+    await one.ok('archive run --wait')
     // It takes no lock, so a running node does not stop it.
     expect((await exported(['--disk', disk, '--check', '--master-key-file', keyFile])).failed).to.equal(0)
     await one.kill()
@@ -116,6 +129,15 @@ describe('real processes: export', () => {
     await exported(['files/de', 'files/del', '--disk', disk, '--into', machine.path('earlier'), '--at', beforeDelete])
     expect(listOf(machine.path('earlier')).map(({ key }) => key)).to.eql(['deep/er/large', 'deleted'])
     expect(readFileSync(machine.path('earlier/files/deleted'), 'utf8')).to.equal('it was here')
+  })
+
+  it('returns the same from an archive in a directory, and changes nothing in it', async () => {
+    const from = ['--from', machine.path('vault'), '--master-key-file', keyFile, '--into']
+    const before = stateOf(machine.path('vault'))
+    await exported([...from, machine.path('archived')])
+    expectFiles(filesOf(machine.path('archived')), filesOf(out))
+    expect(await refusal(2, ...from, machine.path('vault/out'))).to.include('is inside')
+    expect(stateOf(machine.path('vault'))).to.eql(before)
   })
 
   it('is named by a restore that lacks the master key, or has a wrong one', async () => {

@@ -172,8 +172,12 @@ export class StripeCluster {
     return storage
   }
 
-  client(id: string, options: Partial<Parameters<typeof createClient>[1]> = {}): Store {
-    return createClient(this.#env(living(id)), { meta: [...this.#addresses], chunkBytes, ...options })
+  client(
+    id: string,
+    options: Partial<Parameters<typeof createClient>[1]> = {},
+    tuning?: Parameters<typeof createClient>[2],
+  ): Store {
+    return createClient(this.#env(living(id)), { meta: [...this.#addresses], chunkBytes, ...options }, tuning)
   }
 
   /** The storage node with this id. It has `crash()`, `start()` and `disks` with `rot(chunk)` and `intactIds()`. */

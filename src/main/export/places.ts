@@ -59,7 +59,8 @@ async function isWithin(inner: string, outer: string): Promise<boolean> {
 
 /** Resolves to the path without symbolic links. Throws USAGE if it lies in a source. */
 export async function outsideOf(sources: readonly string[], option: string, given: string): Promise<string> {
-  const path = await followLinks(given.startsWith('/') ? given : `${process.cwd()}/${given}`)
+  // Twice, because a ".." after a missing directory may lead back to a link.
+  const path = await followLinks(await followLinks(given.startsWith('/') ? given : `${process.cwd()}/${given}`))
   for (const source of sources) {
     if (!(await isWithin(path, source))) continue
     const problem = `${quotePath(given)} is inside ${quotePath(source)}, which an export must not change`

@@ -15,6 +15,7 @@ import { openReopeningDisk } from '../../storage/engine/recovery/reopening-disk.
 import type { DiskEngine, PutRequest } from '../../storage/types.ts'
 import type { SimContext } from './context.ts'
 import type { SimProcess } from '../world/clock.ts'
+import { SimDirectory } from '../world/directories.ts'
 import type { SimDevice } from '../world/disk.ts'
 import { SimExtentDisk } from '../world/extents.ts'
 import { SimFilesDisk } from '../world/files.ts'
@@ -113,6 +114,15 @@ export class RealDisk implements ReplicaDisk {
   /** What another process would read from an extent file. */
   fileBytes(extent: number, offset: number, length: number): Uint8Array | undefined {
     return this.#extents.peek(extent)?.slice(offset, offset + length)
+  }
+
+  /** What reads see now, as a directory that needs no event loop. */
+  copy(): SimDirectory {
+    const copy = new SimDirectory(this.#path)
+    copy.files.copyFrom(this.#files)
+    copy.kv.copyFrom(this.#kv)
+    copy.extents.copyFrom(this.#extents)
+    return copy
   }
 
   everHad(id: ChunkId): boolean {

@@ -6,12 +6,14 @@
  * The exception is a cluster in which users have written to two histories: there, deletes must be held.
  */
 
+import { equalBytes } from '../../base/bytes.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import type { SimOptions } from '../cluster/outcome.ts'
 import { bystander, type RunSummary, SimRun } from '../cluster/run.ts'
+import { exportDisks } from '../export/disks.ts'
 import { Seeded } from '../world/seed.ts'
 import { SimNet } from '../world/net.ts'
 import { bucket, closeAfter, type RecoveryContext } from './context.ts'
@@ -83,6 +85,19 @@ export class RecoveryScenario extends SimRun implements RecoveryContext {
     if (this.#hasTwoHistories) return
     await this.during('a last write', recoveryMs, () => this.#user.write(this.connect()))
     this.#oracle.check('at the end')
+    await this.during('an export', recoveryMs, () => this.#export())
+  }
+
+  /** The disks alone must give every object back, whatever earlier histories they also hold. */
+  async #export(): Promise<void> {
+    await this.sleep(windowMs)
+    const disks = this.#servers.flatMap((server) => server.disks.map(({ directory }) => directory.copy()))
+    const { files } = await exportDisks({ ...this.env(bystander('export')), crypto: this.crypto }, disks)
+    const wrong = [...this.#oracle.objects.values()].filter(({ key, body }) => {
+      const file = files.get(`${bucket}/${key}`)
+      return file === undefined || !equalBytes(file, body)
+    })
+    if (wrong.length > 0) throw new Error(`an export does not return ${describeObjects(wrong)}`)
   }
 
   async #create(): Promise<void> {

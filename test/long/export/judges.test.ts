@@ -5,8 +5,16 @@
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { firstGroupOffset } from '../../../src/core/chunk/position.ts'
+import { readExtentFiles } from '../../../src/drivers/fs/disk-reader.ts'
+import { withExtentPath } from '../../../src/drivers/fs/extent-names.ts'
+import { createXxHasher } from '../../../src/drivers/system/hasher.ts'
+import { parseChunkId } from '../../../src/model/ids.ts'
+import { ExtentScanner, scanBufferBytes } from '../../../src/storage/engine/log/extent-walk.ts'
+import { readExtentHeaders } from '../../../src/storage/engine/log/read-header.ts'
 import { ArchiveSite } from '../../support/archive/site.ts'
 import { exported, listOf } from '../../support/export.ts'
 import { peerOf } from '../../support/peers/peers.ts'
@@ -16,6 +24,28 @@ import { untilJournaled } from '../../support/server/journal.ts'
 import { type TestMachine, testMachines } from '../../support/server/machines.ts'
 
 const isRoot = process.geteuid?.() === 0
+
+/** A replica that a stripe has given up stays in its extent until space is needed. The export would use it, and decode nothing. */
+async function eraseCopies(disk: string, ids: readonly (number | undefined)[]): Promise<void> {
+  const [extents, { sumInto }] = [readExtentFiles(disk), await createXxHasher()]
+  for (const sequence of await extents.list()) {
+    const file = await extents.open(sequence)
+    const { header } = await readExtentHeaders(file, sumInto)
+    const scanner = new ExtentScanner(
+      { sequence, file, header, release: () => {} },
+      sumInto,
+      new Uint8Array(scanBufferBytes),
+    )
+    const writer = await withExtentPath(disk, sequence, (path) => open(path, 'r+'))
+    for await (const group of scanner.groups(firstGroupOffset, file.size)) {
+      for (const { record, location } of (await scanner.contents(group)).contents) {
+        if (record.kind === 'put' && ids.includes(record.id))
+          await writer.write(Buffer.alloc(record.length), 0, record.length, location.payload)
+      }
+    }
+    await Promise.all([file.close(), writer.close()])
+  }
+}
 
 requires('aws', 'restic', 'qemu-img', { root: isRoot }).describe('export: judged by other programs', () => {
   const mounts: string[] = []
@@ -126,7 +156,18 @@ requires('aws', 'restic', 'qemu-img', { root: isRoot }).describe('export: judged
     await first.ok('archive run --wait')
 
     await Promise.all(servers.map(untilJournaled))
+    const { chunks } = await first.withStore((store) => store.stat('coded', 'parts'))
+    const givenUp = servers.map(({ file }) =>
+      chunks.filter(({ replicas }) => !replicas.some(({ node }) => file.storage.some(({ id }) => id === node))),
+    )
     await Promise.all(servers.map((one) => one.kill()))
+    for (const [at, one] of servers.entries()) {
+      for (const disk of disksOf(one))
+        await eraseCopies(
+          disk,
+          givenUp[at]!.map(({ id }) => parseChunkId(id)),
+        )
+    }
     for (const { dir } of servers) rmSync(dir, { recursive: true })
     for (const disk of servers.flatMap(disksOf)) mount(`${disk}-ro`, '--bind', '-o', 'ro', disk)
   })

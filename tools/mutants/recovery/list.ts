@@ -4,6 +4,7 @@ import type { Mutant } from '../mutant.ts'
 import { archive } from './archive.ts'
 import { assertions } from './assertions.ts'
 import { diskChanges } from './disk-changes.ts'
+import { exportRules } from './export.ts'
 import { marks } from './marks.ts'
 import { metaDamage } from './meta-damage.ts'
 import { rescue } from './rescue.ts'
@@ -16,6 +17,7 @@ export const recovery: readonly Mutant[] = [
   ...archive,
   ...assertions,
   ...diskChanges,
+  ...exportRules,
   ...marks,
   ...metaDamage,
   ...rescue,

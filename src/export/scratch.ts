@@ -8,7 +8,8 @@ import type { ChunkId } from '../model/ids.ts'
 import type { Kv, KvEntry, KvRange, KvSpan } from '../ports/kv.ts'
 import type { Batches, Table } from '../archive/types.ts'
 
-const prefixes = { copies: 0xf0, failed: 0xf1, listed: 0xf2 } as const
+const prefixes = { copies: 0xf0, failed: 0xf1, listed: 0xf2, failedEarlier: 0xf3 } as const
+type Named = Exclude<keyof typeof prefixes, 'copies'>
 const batchEntries = 512
 
 export const scratchKeys = {
@@ -18,9 +19,9 @@ export const scratchKeys = {
     putU64(key, 1, id)
     return key
   },
-  named: (kind: 'failed' | 'listed', bucket: string, key: string): Uint8Array =>
+  named: (kind: Named, bucket: string, key: string): Uint8Array =>
     concatBytes([Uint8Array.of(prefixes[kind]), utf8(`${bucket}\0${key}`)]),
-  all: (kind: 'failed' | 'listed'): KvSpan => ({
+  all: (kind: Named): KvSpan => ({
     gte: Uint8Array.of(prefixes[kind]),
     lt: Uint8Array.of(prefixes[kind] + 1),
   }),

@@ -4,8 +4,8 @@ import {
   cpSync,
   existsSync,
   mkdirSync,
-  readdirSync,
   readFileSync,
+  readdirSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -128,6 +128,14 @@ describe('real processes: export', () => {
   it('returns a deleted object with --at, and only the wanted prefix', async () => {
     await exported(['files/de', 'files/del', '--disk', disk, '--into', machine.path('earlier'), '--at', beforeDelete])
     expect(listOf(machine.path('earlier')).map(({ key }) => key)).to.eql(['deep/er/large', 'deleted'])
+    expect(readFileSync(machine.path('earlier/files/deleted'), 'utf8')).to.equal('it was here')
+  })
+
+  it('continues a relative --at with the time that its first run meant', async () => {
+    const file = machine.path('earlier/_export.json')
+    writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), at: '1s' }))
+    rmSync(machine.path('earlier/files/deleted'))
+    await exported(['files/del', '--disk', disk, '--into', machine.path('earlier'), '--at', '1s'])
     expect(readFileSync(machine.path('earlier/files/deleted'), 'utf8')).to.equal('it was here')
   })
 

@@ -16,11 +16,12 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/main/server/systemd/':
     '--now --property --value --output --lines --since --gid --user-group --system --home-dir --shell',
   'src/main/report/host.ts': '--unit --lines --output --no-pager --quiet',
+  'src/drivers/archive/directory/child.ts': '--v8-pool-size',
   'src/main/node/node-settings.ts': '--max-semi-space-size --initial-old-space-size --no-memory-reducer',
   'src/main/launch/v8-flags.ts':
     '--allocation-site-pretenuring --no-allocation-site-pretenuring --invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer --no-parallel-scavenge',
   'docs/TESTING.md':
-    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small --stripes',
+    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small --stripes --directory',
   'docs/operating/clients.md': '--host-bucket',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',
   'docs/operating/kubernetes.md': '--set --wait',

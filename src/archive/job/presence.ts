@@ -6,19 +6,25 @@ import { archiveJobName } from '../../model/archive/spec.ts'
 import { partialSpecOf } from '../../model/archive/suspended.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import type { Directories } from '../../ports/archive/directory.ts'
-import { absenceOf } from '../../replication/archive/directory/marker.ts'
+import { absenceOf, absenceOnMedium } from '../../replication/archive/directory/marker.ts'
 import type { JobRunner } from '../../replication/jobs/types.ts'
 import { withSignal } from '../../sdk/call/scope.ts'
 
-/** Resolves to why this machine does not see the directory of an archive's job. Undefined if it does, and for a bucket. */
+/**
+ * Resolves to why this machine does not see the directory of an archive's job. Undefined if it does, and for a bucket.
+ * After a failure or an absence, `isDoubted` makes it distrust the page cache.
+ */
 export async function absenceOfJob(
   directories: Directories | undefined,
   job: Job,
   signal: AbortSignal,
+  isDoubted = false,
 ): Promise<string | undefined> {
   const { place } = partialSpecOf(job)
   if (!place || !isDirectory(place)) return undefined
-  return directories ? withSignal(absenceOf(directories, place), signal) : 'this archiver cannot use a directory'
+  if (directories === undefined) return 'this archiver cannot use a directory'
+  const cause = await withSignal(absenceOf(directories, place), signal)
+  return cause ?? (isDoubted ? absenceOnMedium(directories, place, signal) : undefined)
 }
 
 /** The runner itself reports a job that names no archive. */

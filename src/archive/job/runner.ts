@@ -181,7 +181,7 @@ class ArchiveTasks implements TaskBodies {
     throwIfAborted(signal)
     // A disk that was unplugged has not failed its rehearsal.
     const away =
-      report.outcome === 'passed' ? undefined : await absenceOfJob(this.#ports.directories, this.#run.job, signal)
+      report.outcome === 'passed' ? undefined : await absenceOfJob(this.#ports.directories, this.#run.job, signal, true)
     if (away !== undefined) throw absence(away)
     const { damagedFiles, cursor: rehearsalCursor, ...result } = report
     await this.#noteDamage(context, damagedFiles)
@@ -343,15 +343,16 @@ class ArchiveTasks implements TaskBodies {
 export function archiveRunner(ports: ArchiverPorts): JobRunner {
   /** By name, the archives whose directory this machine has missed since its last run. */
   const missed = new Set<string>()
-  const obstacle: JobRunner['obstacle'] = async ({ job, signal }) => {
-    const cause = await absenceOfJob(ports.directories, job, signal)
+  const look = async (job: JobRun['job'], signal: AbortSignal, isDoubted: boolean): Promise<string | undefined> => {
+    const cause = await absenceOfJob(ports.directories, job, signal, isDoubted)
     if (cause !== undefined) missed.add(job.name)
     return cause
   }
+  const obstacle: JobRunner['obstacle'] = ({ job, signal }) => look(job, signal, missed.has(job.name))
   const runner = async (run: JobRun): Promise<void> =>
     new Scheduler(run, new ArchiveTasks(ports, run), {
       wasAbsent: missed.delete(run.job.name),
-      absence: (signal) => absenceOfJob(ports.directories, run.job, signal),
+      absence: (signal, isDoubted) => look(run.job, signal, isDoubted),
     }).run()
   return Object.assign(runner, { follows: onlyAddsRequests, obstacle })
 }

@@ -39,7 +39,7 @@ export interface Presence {
   /** It was absent before this run. */
   readonly wasAbsent: boolean
   /** Resolves to the cause while it is absent. */
-  absence(signal: AbortSignal): Promise<string | undefined>
+  absence(signal: AbortSignal, isDoubted: boolean): Promise<string | undefined>
 }
 
 export class Scheduler {
@@ -81,8 +81,8 @@ export class Scheduler {
     await this.#save()
   }
 
-  async #requirePresence(signal: AbortSignal): Promise<void> {
-    const cause = await this.#presence.absence(signal)
+  async #requirePresence(signal: AbortSignal, isDoubted = false): Promise<void> {
+    const cause = await this.#presence.absence(signal, isDoubted)
     if (cause !== undefined) throw absence(cause)
   }
 
@@ -140,7 +140,7 @@ export class Scheduler {
     const error = await this.#attempt(task, signal)
     // An interrupted task has not failed. The next holder of the lease repeats it.
     throwIfAborted(signal)
-    if (error !== undefined) await this.#requirePresence(signal)
+    if (error !== undefined) await this.#requirePresence(signal, true)
     if (task === 'point') this.#update({ hasReturned: undefined })
     const count = 1 + ((before?.request === request && before.failure?.count) || 0)
     const failure = error && { code: error.code, message: error.message.slice(0, jobLimits.noteBytesMax), count }

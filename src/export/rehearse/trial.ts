@@ -115,6 +115,8 @@ class Trial {
         this.#progressed('count the objects', (objects += batch.length))
       }
     }
+    // Compaction may have moved a chunk while the logs were scanned.
+    await source.refresh()
     const missing = async (chunk: PageChunk): Promise<string | undefined> =>
       (await source.has(chunk)) ? undefined : `chunk ${formatChunkId(chunk.id)} was not found`
     for (const object of absent.items()) await this.#examine(object, missing, Number.POSITIVE_INFINITY)
@@ -126,6 +128,12 @@ class Trial {
       readBytes += await this.#readOrSuspect(object, objectBytesMax)
       this.#progressed('read the sample', ++count)
     }
+    // With stripes, these disks may hold no whole object. Their part must still be readable.
+    for (const object of absent.items()) {
+      if (readBytes >= sampleBytes || this.#suspects.length >= suspectsMax) break
+      readBytes += await this.#readOwnPart(object)
+      this.#progressed('read the sample', ++count)
+    }
     const scale = totalCost / Math.max(1, readBytes + count * objectCostBytes)
     const filesMs = Math.round(scale * (clock.monotonicMs() - startMs))
     return { proof: { objects, heldObjects, readBytes, metadataMs, filesMs }, suspects: this.#suspects }
@@ -135,16 +143,32 @@ class Trial {
     this.#env.onWork?.({ work: 'rehearsal', subject, unit: 'objects', done, total: null })
   }
 
-  /** Resolves to the bytes that were read. Rejects if the object fails although each of its chunks reads. */
-  async #readOrSuspect(object: StoredObject, bytesMax: number): Promise<number> {
+  async #unreadable(chunk: PageChunk): Promise<string | undefined> {
     const { source } = this.#parts
-    const first = await this.#read(object, bytesMax).catch(lossIn)
-    if (typeof first === 'number') return first
-    const read = (chunk: PageChunk): Promise<string | undefined> =>
+    const read = (): Promise<string | undefined> =>
       source.read(chunk).then((bytes) => void chunkMemory.giveBack(bytes), lossIn)
     // Compaction may have moved the chunk.
-    const unreadable = async (chunk: PageChunk): Promise<string | undefined> =>
-      (await read(chunk)) && source.refresh().then(() => read(chunk))
+    return (await read()) && source.refresh().then(read)
+  }
+
+  /** Reads what these disks have of the first chunk and its stripe. Resolves to those bytes. */
+  async #readOwnPart(object: StoredObject): Promise<number> {
+    let bytes = 0
+    for await (const chunk of this.#parts.reader.chunksOf(object.record)) {
+      await this.#checkOwn(object, chunk, (member) => {
+        bytes += member.length
+        return this.#unreadable(member)
+      })
+      break
+    }
+    return bytes
+  }
+
+  /** Resolves to the bytes that were read. Rejects if the object fails although each of its chunks reads. */
+  async #readOrSuspect(object: StoredObject, bytesMax: number): Promise<number> {
+    const first = await this.#read(object, bytesMax).catch(lossIn)
+    if (typeof first === 'number') return first
+    const unreadable = (chunk: PageChunk): Promise<string | undefined> => this.#unreadable(chunk)
     if (await this.#examine(object, unreadable, bytesMax)) return 0
     const second = await this.#read(object, bytesMax).catch(lossIn)
     if (typeof second === 'number') return second
@@ -155,7 +179,8 @@ class Trial {
   async #read({ bucket, key, record }: StoredObject, bytesMax: number): Promise<number> {
     const { source, reader } = this.#parts
     let bytes = 0
-    if (reader.keyProblem(record) !== undefined) {
+    // Only the client has the key of SSE-C.
+    if (record.attributes?.encryption?.kind === 'customer') {
       for await (const chunk of reader.chunksOf(record)) {
         chunkMemory.giveBack(await source.read(chunk))
         if ((bytes += chunk.length) > bytesMax) break
@@ -176,28 +201,37 @@ class Trial {
     return bytes
   }
 
-  /** True if a chunk has a problem. It, or a member of its stripe, is a suspect if the metadata expects it on these disks. */
+  /** True if a chunk has a problem. */
   async #examine(
-    { bucket, key, record }: StoredObject,
+    object: StoredObject,
     problemOf: (chunk: PageChunk) => Promise<string | undefined>,
     bytesMax: number,
   ): Promise<boolean> {
-    const { state, reader } = this.#parts
     let bytes = 0
-    for await (const chunk of reader.chunksOf(record)) {
+    for await (const chunk of this.#parts.reader.chunksOf(object.record)) {
       // The encrypted chunks are a little longer than the plain text that was read.
       if (bytes > 2 * bytesMax) break
       bytes += chunk.length
       if ((await problemOf(chunk)) === undefined) continue
-      for (const member of stripeOf(state.kv, chunk.id)?.members ?? [chunk]) {
-        const disks = member === undefined ? [] : this.#ownDisksOf(member)
-        const problem = member !== undefined && disks.length > 0 ? await problemOf(member) : undefined
-        if (member !== undefined && problem !== undefined && this.#suspects.length < suspectsMax)
-          this.#suspects.push({ kind: 'replica', bucket, key, chunk: member.id, disks, problem })
-      }
+      await this.#checkOwn(object, chunk, problemOf)
       return true
     }
     return false
+  }
+
+  /** The chunk, or a member of its stripe, is a suspect if it has a problem and the metadata expects it on these disks. */
+  async #checkOwn(
+    { bucket, key }: StoredObject,
+    chunk: PageChunk,
+    problemOf: (member: PageChunk) => Promise<string | undefined>,
+  ): Promise<void> {
+    for (const member of stripeOf(this.#parts.state.kv, chunk.id)?.members ?? [chunk]) {
+      if (member === undefined) continue
+      const disks = this.#ownDisksOf(member)
+      const problem = disks.length === 0 ? undefined : await problemOf(member)
+      if (problem !== undefined && this.#suspects.length < suspectsMax)
+        this.#suspects.push({ kind: 'replica', bucket, key, chunk: member.id, disks, problem })
+    }
   }
 
   #ownDisksOf({ id }: PageChunk): DiskNumber[] {

@@ -18,6 +18,8 @@ import { diskDirectory } from '../node/directories.ts'
 
 /** The fewest that LevelDB accepts. It maps each open table into memory. */
 const openFiles = 74
+/** A failing drive may retry one sector for minutes. A timeout would also fail the intact objects that are read meanwhile. */
+const readTimeoutMs = 15 * 60_000
 
 export async function exportEnv(signal?: AbortSignal, onWork?: OnWork): Promise<ExportEnv> {
   const erasureKernel = createSimdKernel(plainKernel)
@@ -26,7 +28,7 @@ export async function exportEnv(signal?: AbortSignal, onWork?: OnWork): Promise<
 
 export function bareDisk(env: ExportEnv, path: string): BareDisk {
   return {
-    backups: new BackupDisk(env, diskDirectory(path)),
+    backups: new BackupDisk({ ...env, timeoutMs: readTimeoutMs }, diskDirectory(path)),
     extents: readExtentFiles(path),
     index: readTableFiles(join(path, indexName)),
   }

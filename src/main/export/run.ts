@@ -10,13 +10,14 @@ import { Export } from '../../export/run/run.ts'
 import { noTarget } from '../../export/run/target.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import { resolveTime } from '../../sdk/rewind/time.ts'
 import type { ExportFlags } from './flags.ts'
 import { exportEnv, scratchStores } from './drivers.ts'
 import { checkHoldsNoSource, makeScratch, outsideOf } from './places.ts'
 import { originLine, printJson, printText } from './report.ts'
 import { checkSource, type Opening } from './sources.ts'
 import { DirectoryTarget } from './target/directory.ts'
-import { checkContinues, readMarker } from './target/layout.ts'
+import { checkContinues, ownNames, readMarker } from './target/layout.ts'
 
 interface Session extends Pick<Opening, 'signal' | 'defer'> {
   readonly surroundings: Surroundings
@@ -27,16 +28,18 @@ interface Session extends Pick<Opening, 'signal' | 'defer'> {
 async function exportAll(wanted: readonly string[], flags: ExportFlags, session: Session): Promise<number> {
   const { surroundings, reporter, signal, defer } = session
   const source = await checkSource(flags, environmentOf(surroundings))
+  const askedMs = flags.at === undefined ? undefined : resolveTime(flags.at, Date.now())
   const root = flags.into === undefined ? undefined : await outsideOf(source.paths, '--into', flags.into)
   if (root !== undefined) await checkHoldsNoSource(root, source.paths)
   const earlier = root === undefined ? undefined : await readMarker(root)
   const scratch = await makeScratch(await outsideOf(source.paths, '--scratch', flags.scratch ?? tmpdir()))
   defer(() => rm(scratch, { recursive: true, force: true }))
 
+  const atMs = (earlier?.at === flags.at ? earlier?.atMs : undefined) ?? askedMs
   const env = await exportEnv(signal, reporter.count)
-  const metadata = await source.open({ env, signal, stores: scratchStores(scratch), wanted, defer })
+  const metadata = await source.open({ env, signal, stores: scratchStores(scratch), wanted, atMs, defer })
   const { origin, ranges } = metadata
-  const marker = { clusterId: origin.clusterId, at: flags.at ?? flags.point ?? null }
+  const marker = { clusterId: origin.clusterId, at: flags.at ?? flags.point ?? null, atMs }
   if (root !== undefined) checkContinues(root, earlier, marker)
   let warned = 0
   const tell = (line?: string): void => {
@@ -58,7 +61,11 @@ async function exportAll(wanted: readonly string[], flags: ExportFlags, session:
   })
   await target?.finish(run.failures())
   tell()
-  const result = { origin, run, into: flags.into, renamed: target?.renamed ?? 0, warnings: metadata.warnings() }
+  const left = target?.earlierFailures ?? 0
+  const missing = `an earlier run could not return ${plural(left, 'further object')}: ${ownNames.list} lists them`
+  if (left > 0) warn(surroundings, missing)
+  const warnings = [...metadata.warnings(), ...(left > 0 ? [missing] : [])]
+  const result = { origin, run, into: flags.into, renamed: target?.renamed ?? 0, warnings }
   await (flags.json === true ? printJson : printText)(surroundings, result)
   return run.totals.failed
 }

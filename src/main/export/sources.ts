@@ -16,7 +16,6 @@ import { inDirectory } from '../../model/archive/place.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Kv, KvFactory } from '../../ports/kv.ts'
-import { resolveTime } from '../../sdk/rewind/time.ts'
 import { backupFolderName } from '../../server/backups/names.ts'
 import { openFiles } from '../archiver/files.ts'
 import { namedSource } from '../backups/restore-sources.ts'
@@ -50,6 +49,7 @@ export interface Opening {
   readonly signal: AbortSignal
   readonly stores: KvFactory
   readonly wanted: readonly string[]
+  readonly atMs: number | undefined
   /** Takes what must be closed at the end. */
   readonly defer: (close: () => Promise<void>) => void
 }
@@ -62,11 +62,10 @@ export interface CheckedSource {
 
 interface Given {
   readonly flags: ExportFlags
-  readonly atMs: number | undefined
   readonly masterKeys: readonly Uint8Array[]
 }
 
-async function checkDisks({ flags, atMs, masterKeys }: Given): Promise<CheckedSource> {
+async function checkDisks({ flags, masterKeys }: Given): Promise<CheckedSource> {
   const named = flags.backup === undefined ? undefined : await namedSource(flags.backup)
   // Opening a meta directory would write to it.
   if (named?.kind === 'directory')
@@ -77,7 +76,7 @@ async function checkDisks({ flags, atMs, masterKeys }: Given): Promise<CheckedSo
   const beside = folder.endsWith(`/${backupFolderName}`) && !paths.includes(dirname(folder)) ? [dirname(folder)] : []
   return {
     paths,
-    open: async ({ env, stores, wanted, defer }) => {
+    open: async ({ env, atMs, stores, wanted, defer }) => {
       const disks = paths.map((path) => bareDisk(env, path))
       const withBackups = [...disks, ...beside.map((path) => bareDisk(env, path))].map(({ backups }) => backups)
       const state = await loadState(env, stores, withBackups, { atMs, named })
@@ -99,12 +98,12 @@ async function checkDisks({ flags, atMs, masterKeys }: Given): Promise<CheckedSo
   }
 }
 
-function checkArchive(from: string, { flags, atMs, masterKeys }: Given, environment: Environment): CheckedSource {
+function checkArchive(from: string, { flags, masterKeys }: Given, environment: Environment): CheckedSource {
   const access = readArchiveAccess(from, flags, environment)
   if (masterKeys.length === 0) throw new StoreError('USAGE', '--from needs the master key: add --master-key-file')
   return {
     paths: inDirectory(access) ? [access.place.path] : [],
-    open: async ({ env, signal, stores, wanted, defer }) => {
+    open: async ({ env, atMs, signal, stores, wanted, defer }) => {
       const nodeEnv = await createNodeEnv({ level: 'error' })
       defer(() => nodeEnv.net.close())
       const archiveEnv = { ...nodeEnv, crypto: env.crypto, compressor: zlibCompressor }
@@ -141,7 +140,6 @@ function checkArchive(from: string, { flags, atMs, masterKeys }: Given, environm
 /** Reads no metadata yet. Throws USAGE, INVALID_ARGUMENT, NOT_FOUND or IO. */
 export async function checkSource(flags: ExportFlags, environment: Environment): Promise<CheckedSource> {
   checkFlags(flags)
-  const atMs = flags.at === undefined ? undefined : resolveTime(flags.at, Date.now())
-  const given = { flags, atMs, masterKeys: readMasterKeys(flags.masterKeyFile, environment) }
+  const given = { flags, masterKeys: readMasterKeys(flags.masterKeyFile, environment) }
   return flags.from === undefined ? checkDisks(given) : checkArchive(flags.from, given, environment)
 }

@@ -3,8 +3,9 @@
 import { randomBytes } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { readMasterKeys } from '../../config/secrets.ts'
-import type { TrialSite } from '../../export/rehearse/types.ts'
+import type { TrialFindings, TrialSite } from '../../export/rehearse/types.ts'
 import { removeRehearsals, scratchFolderName } from '../archiver/scratch-folders.ts'
 import { unlessHung } from '../node/disks/hung-disks.ts'
 import type { ExportRequest } from './export-program.ts'
@@ -22,13 +23,21 @@ export function exportTrials(masterKeyFile: string): TrialSite {
     run: async (order, onProgress, signal) => {
       const directory = join(order.scratchDisk, scratchFolderName)
       await mkdir(directory, { recursive: true, mode: 0o700 })
-      return runRehearsal({
-        program: new URL('export-program.js', import.meta.url),
-        folder: join(directory, prefix + randomBytes(8).toString('hex')),
-        request: { ...order, masterKeys: readMasterKeys(masterKeyFile, {}) } satisfies ExportRequest,
-        onEvent: onProgress,
-        priority,
-        signal,
+      const attempt = (masterKeys: readonly Uint8Array[]): Promise<TrialFindings> =>
+        runRehearsal({
+          program: new URL('export-program.js', import.meta.url),
+          folder: join(directory, prefix + randomBytes(8).toString('hex')),
+          request: { ...order, masterKeys } satisfies ExportRequest,
+          onEvent: onProgress,
+          priority,
+          signal,
+        })
+      const masterKeys = readMasterKeys(masterKeyFile, {})
+      return attempt(masterKeys).catch((error: unknown) => {
+        // The metadata may have been loaded after a rotation.
+        const later = readMasterKeys(masterKeyFile, {})
+        if (isDeepStrictEqual(later, masterKeys)) throw error
+        return attempt(later)
       })
     },
   }

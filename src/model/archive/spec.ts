@@ -120,8 +120,10 @@ export function archiveSpecOf({ name, spec }: Pick<Job, 'name' | 'spec'>): Archi
 }
 
 export function archiveAccessOf(job: Pick<Job, 'name' | 'spec'>, secret: string | undefined): ArchiveAccess {
-  const { place } = archiveSpecOf(job)
-  if (isDirectory(place)) return { place }
+  const { place, readOnly } = archiveSpecOf(job)
+  // Only the test of a directory writes its marker, so a job that names none must write nothing.
+  if (isDirectory(place))
+    return { place: readOnly ? place : { path: place.path, id: place.id ?? unreadable('settings', job.name) } }
   const credentials = (parsedObject(secret) as Credentials | undefined) ?? unreadable('key', job.name)
   return { place, credentials }
 }

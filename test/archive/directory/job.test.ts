@@ -5,6 +5,7 @@ import { markerName } from '../../../src/core/archive/names.ts'
 import { directoryTestMs } from '../../../src/model/archive/directory-test.ts'
 import type { ArchiveSettings } from '../../../src/model/archive/spec.ts'
 import type { ArchiveStatus } from '../../../src/model/archive/status.ts'
+import { StoreError } from '../../../src/model/errors.ts'
 import type { Site } from '../../../src/sim/archive/site.ts'
 import { failureOf } from '../../support/outcomes.ts'
 import { type Clusters, onClusters } from '../takeover/kit.ts'
@@ -85,6 +86,24 @@ describe('an archive in a directory', () => {
       mountPoint.mount(s3.buckets.get('nas')!)
       await clusters.makePoint()
       expect(await codesOf(original)).to.eql([])
+    }),
+  )
+
+  it(
+    'archive rule 17: takes a disk that was pulled for absent, although the page cache has its marker',
+    onClusters(async (clusters) => {
+      const { mountPoint, original } = clusters
+      await add(clusters, 'usb', { awayMs: 14 * dayMs })
+      await clusters.makePoint()
+      mountPoint.before = () => {
+        throw new StoreError('UNAVAILABLE', 'the device is gone')
+      }
+      await failureOf(clusters.makePoint())
+      await clusters.sleep(120_000)
+      expect([(await statusOf(clusters, 'usb')).directory?.state, await codesOf(original)]).to.eql(['absent', []])
+      mountPoint.before = () => undefined
+      await clusters.sleep(20_000)
+      await clusters.makePoint()
     }),
   )
 

@@ -1,10 +1,11 @@
 /** Default servers prove that their own disks give files back. The tests run in order. */
 
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { flipByte } from '../../support/disk/damage.ts'
+import { codeOf } from '../../support/outcomes.ts'
 import { until } from '../../support/processes.ts'
 import { damageFile } from '../../support/server/file-damage.ts'
 import { untilJournaled } from '../../support/server/journal.ts'
@@ -45,9 +46,22 @@ describe('long: the rehearsal of an export', function () {
     expect([await codes(), scratch()]).to.eql([[], []])
   })
 
-  it('refuses a machine that keeps no backups', async () => {
+  it('refuses a machine that keeps no backups, and a report from a user', async () => {
+    const forged = a.withStore((store) => store.admin.rescue.report({ machine: 'a', number: 2 }, undefined))
+    expect(await codeOf(forged)).to.equal('PERMISSION_DENIED')
     const { code, stderr } = await a.cli('rehearse nowhere')
     expect([code, stderr.includes('use one of a')], stderr).to.eql([3, true])
+  })
+
+  it('fails if the master key does not open an object', async () => {
+    const folder = join(a.dir, 'security')
+    const files = readdirSync(folder).flatMap((name) => (name.startsWith('master.key') ? join(folder, name) : []))
+    const [keys, before] = [files.map((file) => readFileSync(file)), backups()]
+    for (const file of files) writeFileSync(file, `${randomBytes(32).toString('hex')}\n`)
+    const { code, stdout } = await a.cli('rehearse')
+    for (const [at, file] of files.entries()) writeFileSync(file, keys[at]!)
+    expect([code, stdout.includes('"photos/secret"')], stdout).to.eql([1, true])
+    await until('a new backup is stored', () => backups().some((name) => !before.includes(name)))
   })
 
   it('fails on a damaged backup, takes a new one, and then passes', async () => {

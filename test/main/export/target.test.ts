@@ -1,6 +1,17 @@
 /** The directory that an export writes into (docs/RULES.md, export rules 1, 3, 4, 5 and 7). */
 
-import { existsSync, linkSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import type { Failure } from '../../../src/export/run/run.ts'
 import { expect } from 'chai'
 import fc from 'fast-check'
 import type { Piece } from '../../../src/export/objects/volumes.ts'
@@ -135,6 +146,27 @@ describe('export: the target', () => {
       const found = listOf(path('out')).map(({ outcome, file }) => `${outcome} ${textOf(file)}`)
       expect([textOf('b/key'), found.sort()]).to.eql(['new', ['exported new', 'renamed old']])
     }
+  })
+
+  it('keeps the failure of an earlier run until that version, or a later one, has a file', async () => {
+    const target = await open()
+    const { bucket, key, size, modifiedMs } = fileOf('key', 'new', 2e12)
+    async function* failures(): AsyncGenerator<Failure> {
+      yield { bucket, key, size, modifiedMs, reason: 'it is damaged', absentDisks: [] }
+    }
+    await target.finish(failures())
+    await target.close()
+    const outcomes = (): string[] => listOf(path('out')).map(({ outcome }) => outcome)
+    await run([fileOf('key', 'old', 1e12)])
+    expect(outcomes()).to.eql(['failed', 'exported'])
+    await run([fileOf('key', 'new', 2e12)])
+    expect(outcomes()).not.to.include('failed')
+  })
+
+  it('closes an existing empty directory to other users', async () => {
+    mkdirSync(path('out'), { mode: 0o755 })
+    await run([fileOf('key')])
+    expect(statSync(path('out')).mode & 0o777).to.equal(0o700)
   })
 
   it('refuses other files, another export, and a link in place of one of its own files', async () => {

@@ -272,7 +272,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/Session': [[clients, { call: 1, whoAmI: {} }]],
   'Meta/Journal': [[admins, { isStopping: true }]],
   'Meta/ReportJournal': [[admins, { machine: 'one' }]],
-  'Meta/DirectRescue': [[admins, { step: 'hold', machine: 'one' }]],
+  'Meta/DirectRescue': [[admins, { step: 'request', machine: 'one' }]],
   'Meta/Backup': [[admins, {}]],
 
   'Raft/Messages': [[['meta'], (from) => ({ from })]],

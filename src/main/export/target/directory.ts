@@ -7,7 +7,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { mkdir, rename, rmdir, stat } from 'node:fs/promises'
+import { chmod, mkdir, rename, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { fileError, makeDirectory } from '../../../cli/data/local/files.ts'
@@ -82,6 +82,8 @@ export class DirectoryTarget implements ExportTarget {
       const partial = { path, ino, dev }
       await removeLeftovers(partial)
       if ((await ignoring('ENOENT', stat(join(root, ownNames.marker)))) === undefined) {
+        // An empty directory or a mount point may be open to all. Some filesystems have no modes.
+        await chmod(root, 0o700).catch(() => undefined)
         const written = await writeTemporary(partial, [Buffer.from(`${JSON.stringify(marker)}\n`)], {}, undefined)
         await flushFile(written.path)
         await rename(written.path, join(root, ownNames.marker))
@@ -93,6 +95,10 @@ export class DirectoryTarget implements ExportTarget {
     } catch (error) {
       throw targetError(error, root)
     }
+  }
+
+  get earlierFailures(): number {
+    return this.#list.earlierFailures
   }
 
   async has(file: ExportFile): Promise<boolean> {

@@ -22,6 +22,8 @@ export interface Marker {
   readonly clusterId: string
   /** The text of --at or --point. Null for the newest state. */
   readonly at: string | null
+  /** The time that --at meant in the first run. A repeat of `--at 3h` must get the same state. */
+  readonly atMs?: number | undefined
 }
 
 function refusal(root: string, problem: string): StoreError {
@@ -51,9 +53,10 @@ async function markerIn(root: string): Promise<Marker | undefined> {
     if (names.every((name) => name === 'lost+found' || name === ownNames.partial)) return undefined
     throw refusal(root, 'has other files')
   }
-  const { clusterId, at }: Partial<Marker> = parsedObject(await readFile(join(root, ownNames.marker), 'utf8')) ?? {}
+  const { clusterId, at, atMs }: Partial<Marker> =
+    parsedObject(await readFile(join(root, ownNames.marker), 'utf8')) ?? {}
   if (typeof clusterId !== 'string') throw refusal(root, `has a damaged ${ownNames.marker}`)
-  return { clusterId, at: typeof at === 'string' ? at : null }
+  return { clusterId, at: typeof at === 'string' ? at : null, ...(typeof atMs === 'number' && { atMs }) }
 }
 
 /** Undefined for a new target. Writes nothing. Throws CONDITION_FAILED or IO. */

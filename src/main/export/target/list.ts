@@ -2,7 +2,7 @@
  * The list of a target, `_objects.jsonl`. It tells a repeat which files are finished.
  *
  * A run appends a line after it has given a file its name. A lost line only costs a second read of that object.
- * At its end, a run replaces the list with a sorted one that also has its failures.
+ * At its end, a run replaces the list with a sorted one that also has its failures, and the earlier ones that still hold.
  */
 
 import { constants, createReadStream } from 'node:fs'
@@ -43,11 +43,23 @@ function parseLine(line: string): ListedFile | undefined {
   return isFile ? (found as ListedFile) : undefined
 }
 
+function parseFailure(line: string): Failure | undefined {
+  const found: Partial<Failure & { outcome: string }> = parsedObject(line) ?? {}
+  const isFailure = found.outcome === 'failed' && typeof found.bucket === 'string' && typeof found.key === 'string'
+  return isFailure ? (found as Failure) : undefined
+}
+
 export function failureLine({ bucket, key, ...rest }: Failure): string {
   return JSON.stringify({ bucket, key, outcome: 'failed', ...rest })
 }
 
+function earlierKey({ bucket, key }: Name): Uint8Array {
+  return scratchKeys.named('failedEarlier', bucket, key)
+}
+
 export class ObjectList {
+  /** The failures of earlier runs that the last `rewrite` has kept. */
+  earlierFailures = 0
   readonly #root: string
   readonly #scratch: Kv
   readonly #handle: FileHandle
@@ -68,7 +80,10 @@ export class ObjectList {
     let isTorn = false
     for await (const line of createInterface({ input: createReadStream(path), crlfDelay: Number.POSITIVE_INFINITY })) {
       const listed = parseLine(line)
-      isTorn = listed === undefined
+      const failure = listed === undefined ? parseFailure(line) : undefined
+      isTorn = listed === undefined && failure === undefined
+      if (failure !== undefined)
+        await scratch.batch([{ type: 'put', key: earlierKey(failure), value: utf8(line) }], { sync: false })
       if (listed !== undefined) list.#remember(listed)
       if (list.#changed.size >= batchLines) await list.save()
     }
@@ -126,7 +141,19 @@ export class ObjectList {
   }
 
   async *#lines(failures: AsyncIterable<Failure>): AsyncGenerator<string> {
-    for await (const failure of failures) yield failureLine(failure)
+    for await (const failure of failures) {
+      const key = earlierKey(failure)
+      if (this.#scratch.getSync(key) !== undefined) await this.#scratch.batch([{ type: 'del', key }], { sync: false })
+      yield failureLine(failure)
+    }
+    this.earlierFailures = 0
+    for await (const { value } of this.#scratch.iterate(scratchKeys.all('failedEarlier'))) {
+      const failure = JSON.parse(fromUtf8(value) as string) as Failure
+      // An older version, as from an archive, does not stand in for the one that failed.
+      if (this.filesOf(failure).some(({ modifiedMs }) => modifiedMs >= failure.modifiedMs)) continue
+      this.earlierFailures++
+      yield failureLine(failure)
+    }
     for await (const { value } of this.#scratch.iterate(scratchKeys.all('listed'))) yield fromUtf8(value) as string
   }
 

@@ -31,6 +31,8 @@ export function createRescueCalls(deps: HandlerDeps): Pick<MetaCalls, 'directRes
   return {
     directRescue: async (request, _ticket, caller) => {
       const step = nameOf(request.step, ['request', 'poll', 'hold', 'report'], 'step')
+      if (step !== 'request' && caller.principal.kind === 'user')
+        throw new StoreError('PERMISSION_DENIED', 'only a machine of the cluster reports its rehearsals')
       const turn = { machine: request.machine, number: safeCounter(request.number, 'number') }
       const report = step === 'report' ? reportOf(request.report) : undefined
       requireLeader(deps)

@@ -6,6 +6,7 @@ import type { DirectoryPlace } from '../../../model/archive/place.ts'
 import { asStoreError, isStoreError, StoreError } from '../../../model/errors.ts'
 import type { Directories, Directory } from '../../../ports/archive/directory.ts'
 import type { ArchiveFiles } from '../../../ports/archive/files.ts'
+import { throwIfAborted } from '../../../sdk/call/scope.ts'
 
 const markerRange = { offset: 0, length: 128 }
 const note = 'Do not delete this file. Restore the archive with `holdfast server --restore --from DIR`.'
@@ -62,6 +63,24 @@ export function absenceOf(directories: Directories, place: DirectoryPlace): Prom
     () => undefined,
     (error: unknown) => asStoreError(error, 'read the directory').message,
   )
+}
+
+/** As `absenceOf`, but it also notices a disk that was pulled while it was mounted. It wakes a disk that sleeps. */
+export async function absenceOnMedium(
+  directories: Directories,
+  place: DirectoryPlace,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  let directory: Directory | undefined
+  try {
+    await requireMarker((directory = await directories.open(place.path, signal)), place)
+    return undefined
+  } catch (error) {
+    throwIfAborted(signal)
+    return asStoreError(error, 'read the directory').message
+  } finally {
+    directory?.close()
+  }
 }
 
 /** Finds what identifies the archive in a directory. Undefined if it holds none. */

@@ -187,6 +187,7 @@ export const runbooks: readonly Runbook[] = [
   ),
   ['export --from **', { by: 'test/long/export/judges.test.ts' }],
   ...['export', 'export **'].map((pattern): Runbook => [pattern, { by: 'test/real/export.test.ts' }]),
+  ...['rehearse', 'rehearse *'].map((pattern): Runbook => [pattern, { by: 'test/long/export/rehearsal.test.ts' }]),
   ['bench repair', { by: 'test/long/repair/bench-repair.test.ts' }],
   ...['env', 'env **'].map((pattern): Runbook => [pattern, { by: 'test/long/install/client-recipes.test.ts' }]),
   ['server', { by: 'test/real/server.test.ts' }],

@@ -12,7 +12,14 @@ import type { Store } from '../../sdk/api/types.ts'
 
 /** Only keys with this prefix may have a lifecycle rule. */
 export const expiringPrefix = 'tmp/'
-export const outageCodes: readonly ErrorCode[] = ['UNAVAILABLE', 'NO_QUORUM', 'TIMEOUT', 'SHUTTING_DOWN']
+/** A leap of the clocks can end a session while the outcome of its call is unknown. */
+export const outageCodes: readonly ErrorCode[] = [
+  'UNAVAILABLE',
+  'NO_QUORUM',
+  'TIMEOUT',
+  'SHUTTING_DOWN',
+  'SESSION_EXPIRED',
+]
 const momentsMax = 200
 
 /** The content type of each key. */

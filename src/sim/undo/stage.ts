@@ -3,7 +3,7 @@
 import { assert } from '../../base/assert.ts'
 import { decode } from '../../base/schema.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
-import { type ChunkRecord, chunkRecord } from '../../core/meta/schema/records.ts'
+import { type ChunkRecord, chunkRecord, manifestRecord } from '../../core/meta/schema/records.ts'
 import type { ChunkId } from '../../model/ids.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Site } from '../archive/site.ts'
@@ -66,13 +66,21 @@ export class Stage {
     return value && decode(chunkRecord, value)
   }
 
+  /** A stripe ends when the trash drops one of its chunks. The other parts of that object wait there with one replica. */
+  #hasLeftStripeInTrash({ stripe, copies, commitId }: ChunkRecord): boolean {
+    const value = this.site.leader?.node?.peek(keys.manifest(commitId))
+    return (
+      stripe === undefined && copies === 1 && value !== undefined && decode(manifestRecord, value).state === 'dropping'
+    )
+  }
+
   /** By default for all chunks of dead disks, whether they are live or kept. */
   untilRepaired(ids: Iterable<ChunkId> = this.#destroyed): Promise<void> {
     return this.until('repair a dead disk', async () => {
       if (this.site.leader === undefined) return 'there is no leader'
       for (const id of ids) {
         const chunk = this.#chunk(id)
-        if (chunk === undefined || chunk.garbageMs) continue
+        if (chunk === undefined || chunk.garbageMs || this.#hasLeftStripeInTrash(chunk)) continue
         const found = this.site.invariants.intactCopies(id)
         if (found < (chunk.stripe === undefined ? replicas : 1)) return `chunk ${id} has ${found} replicas`
       }

@@ -53,17 +53,6 @@ describe('long: the rehearsal of an export', function () {
     expect([code, stderr.includes('use one of a')], stderr).to.eql([3, true])
   })
 
-  it('fails if the master key does not open an object', async () => {
-    const folder = join(a.dir, 'security')
-    const files = readdirSync(folder).flatMap((name) => (name.startsWith('master.key') ? join(folder, name) : []))
-    const [keys, before] = [files.map((file) => readFileSync(file)), backups()]
-    for (const file of files) writeFileSync(file, `${randomBytes(32).toString('hex')}\n`)
-    const { code, stdout } = await a.cli('rehearse')
-    for (const [at, file] of files.entries()) writeFileSync(file, keys[at]!)
-    expect([code, stdout.includes('"photos/secret"')], stdout).to.eql([1, true])
-    await until('a new backup is stored', () => backups().some((name) => !before.includes(name)))
-  })
-
   it('fails on a damaged backup, takes a new one, and then passes', async () => {
     const before = backups()
     for (const name of before) damageFile(join(a.disk, 'meta-backups', name), 'flipped', 0.5)
@@ -86,6 +75,17 @@ describe('long: the rehearsal of an export', function () {
     await a.start()
     expect(await a.ok('status')).to.match(/^rescue +proven/m)
     await until('the folder is gone', () => !existsSync(left))
+  })
+
+  it('fails if the master key does not open an object', async () => {
+    const folder = join(a.dir, 'security')
+    const files = readdirSync(folder).flatMap((name) => (name.startsWith('master.key') ? join(folder, name) : []))
+    const [keys, before] = [files.map((file) => readFileSync(file)), backups()]
+    for (const file of files) writeFileSync(file, `${randomBytes(32).toString('hex')}\n`)
+    const { code, stdout } = await a.cli('rehearse')
+    for (const [at, file] of files.entries()) writeFileSync(file, keys[at]!)
+    expect([code, stdout.includes('"photos/secret"')], stdout).to.eql([1, true])
+    await until('a new backup is stored', () => backups().some((name) => !before.includes(name)))
   })
 
   it('names an object whose replica is damaged', async () => {

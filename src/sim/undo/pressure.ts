@@ -80,7 +80,12 @@ export class Pressure {
   }
 
   async #convert(): Promise<void> {
-    await this.#store.erasure.set(bucket, '2+2', { afterMs: 0 })
+    const { admin, erasure } = this.#store
+    // Otherwise these few stripes may be made between two looks of the leader at the space.
+    await admin.repair.pause()
+    await erasure.set(bucket, '2+2', { afterMs: 0 })
+    await this.#stage.sleep(20_000)
+    await this.#stage.until('resume repair', async () => void (await admin.repair.resume()))
     for (const key of liveKeys) {
       await this.#stage.until('convert on full disks', async () => {
         const { chunks } = await this.#store.stat(bucket, key)

@@ -6,7 +6,7 @@ import type { Job } from '../replication/jobs.ts'
 import type { DirectoryPlace } from './place.ts'
 import { parsedObject } from './spec.ts'
 
-/** The command waits no longer. A later test could mark a directory that nobody wants any more. */
+/** The command waits no longer. A later test could mark a directory that is no longer wanted. */
 export const directoryTestMs = 150_000
 
 export interface DirectoryTest {

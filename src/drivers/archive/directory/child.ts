@@ -25,7 +25,7 @@ export interface Answer extends Reply {
 }
 
 export class DirectoryChild {
-  /** Resolves when the process is gone, which a hung disk can delay for good. */
+  /** Resolves when the process is gone, which a hung disk can delay forever. */
   readonly ended: Promise<unknown>
   readonly #path: string
   readonly #server = createServer({ noDelay: true }, (socket) => this.#admit(socket))

@@ -199,6 +199,17 @@ describe('command line', () => {
     expect(gone.out).to.match(/^no answer: no meta node answered within [\d.]+ s[^]*meta:7400 +NO/)
   })
 
+  it('still shows the meta nodes when a stall of the host has used up --timeout', async () => {
+    cluster.meta.before = () => {
+      cluster.meta.before = () => 'hang'
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120)
+      return 'hang'
+    }
+    const { code, out, err } = await run('status', '--json', '--timeout', '100ms')
+    expect([code, err]).to.deep.equal([5, ''])
+    expect((JSON.parse(out) as ClusterStatus).meta.map((node) => node.reachable)).to.deep.equal([false])
+  })
+
   it('exits with 3 for not found, 4 for a conflict, 5 for a timeout, 6 for lost data', async () => {
     expect((await run('get', 'photos/none', join(dir, 'x'))).code).to.equal(3)
     await run('put', '-', 'photos/in')

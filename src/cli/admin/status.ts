@@ -2,9 +2,11 @@
 
 import { archiveRows } from '../archive/facts.ts'
 import type { Command } from 'commander'
+import { onAbort } from '../../base/async/on-abort.ts'
 import { asStoreError, errorTable, StoreError } from '../../model/errors.ts'
 import { lostCountedMax } from '../../model/lost.ts'
 import type { ClusterStatus, MetaSurvey } from '../../sdk/api/admin-types.ts'
+import { abortReason } from '../../sdk/call/scope.ts'
 import {
   type CommonOptions,
   describeError,
@@ -104,6 +106,10 @@ function showWithoutLeader(status: ClusterStatus): string {
   return `${status.verdict}: ${status.summary}\n\n${table(['META', 'REACHABLE'], rows)}\n\n${unknown}`
 }
 
+function isInterrupted({ limits: { signal } }: Run): boolean {
+  return signal.aborted && abortReason(signal).code !== 'TIMEOUT'
+}
+
 /** Fetches the status within `allowedMs`. Falls back to probing the meta nodes if no leader answers. */
 export async function statusWithin(run: Run, allowedMs: number, adaptiveTimeout = true): Promise<ClusterStatus> {
   const startMs = performance.now()
@@ -112,9 +118,13 @@ export async function statusWithin(run: Run, allowedMs: number, adaptiveTimeout 
   } catch (error) {
     const failure = asStoreError(error, 'status')
     const leaderless = failure.code === 'NO_QUORUM' || failure.code === 'UNAVAILABLE' || failure.code === 'TIMEOUT'
-    if (!leaderless || run.limits.signal.aborted) throw failure
-    const survey = await run.store.admin.survey({ ...run.limits, timeoutMs: allowedMs * surveyShare, adaptiveTimeout })
-    if (run.limits.signal.aborted) throw failure
+    if (!leaderless || isInterrupted(run)) throw failure
+    // On a slow host, the first call can use up --timeout. The survey still gets its share, so that there is a result.
+    const interrupt = new AbortController()
+    const stopListening = onAbort(run.limits.signal, () => isInterrupted(run) && interrupt.abort())
+    const limits = { signal: interrupt.signal, timeoutMs: allowedMs * surveyShare, adaptiveTimeout }
+    const survey = await run.store.admin.survey(limits).finally(stopListening)
+    if (isInterrupted(run)) throw failure
     return survey.status ?? withoutLeader(survey, performance.now() - startMs)
   }
 }

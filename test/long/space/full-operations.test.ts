@@ -89,13 +89,14 @@ for (const scheme of ['replicas', '4+2']) {
       'refuses a drain that does not fit with the bytes that would, and finishes it on larger disks',
       onFilled(async (c) => {
         const { nodes } = c.store.admin
-        const { devices } = c.addNode('z1', 'd')
+        c.addNode('z1', 'd')
         await c.ready()
         const { done, impact } = await nodes.drain('s3')
         expect(done).to.equal(false)
         expect(impact.moveBytes).to.be.above(impact.roomBytes)
-        // A drain leaves at least this much to the puts.
-        for (const device of devices) device.capacityBytes += 32 * 2 ** 20
+        // A drain leaves at least this much to the puts. The old machines need it too: once the balancer has given the
+        // new one two members of a stripe, the drained member must take the place that has become free.
+        for (const device of c.storages.flatMap(({ devices }) => devices)) device.capacityBytes += 32 * 2 ** 20
         await c.until('the drain begins', async () => (await nodes.drain('s3')).done, 20_000, 2000)
         await c.until('the drain ends', async () => (await nodes.impact('s3')).chunks === 0, 60_000, 1000)
       }),

@@ -16,17 +16,21 @@ async function backlogOf({ store }: StripeCluster): Promise<string | undefined> 
 describe('long: erasure coding on full disks', () => {
   it(
     'starts early and slows the writers, so that they reach what fits coded (erasure rule 16)',
-    onSmallDisks(async (c, filler) => {
-      await c.setPolicy('4+2', { afterMs: hourMs })
-      await filler.fill(4 * objectBytes)
-      await c.sleep(5000)
-      expect(await c.stripes(), 'stripes while there is room').to.be.empty
-      await filler.fill()
-      expect(filler.bytes).to.be.at.least(0.9 * codedBytes)
-      const startMs = c.world.nowMs
-      await filler.fill()
-      expect(c.world.nowMs - startMs, 'the time until a full cluster refuses').to.be.below(30_000)
-    }),
+    onSmallDisks(
+      async (c, filler) => {
+        await c.setPolicy('4+2', { afterMs: hourMs })
+        await filler.fill(4 * objectBytes)
+        await c.sleep(5000)
+        expect(await c.stripes(), 'stripes while there is room').to.be.empty
+        await filler.fill()
+        expect(filler.bytes).to.be.at.least(0.9 * 2 * codedBytes)
+        const startMs = c.world.nowMs
+        await filler.fill()
+        expect(c.world.nowMs - startMs, 'the time until a full cluster refuses').to.be.below(30_000)
+      },
+      // Each disk can keep an extent of dead bytes. That would be an eighth of the usual size.
+      { capacityBytes: capacityBytes + diskBytes },
+    ),
   )
 
   it(

@@ -26,8 +26,8 @@ import { type ListedFile, ObjectList } from './list.ts'
 import { stage } from './stage.ts'
 import { Tree } from './tree.ts'
 
-/** A batch ends at the first of these bounds. They limit the memory, and the work that a killed run loses. */
-const batchMax = { files: 4096, bytes: 256 * 2 ** 20, ms: 5000 }
+/** A batch ends at the first of these bounds. They limit the memory, the last flush, and the work that a killed run loses. */
+const batchMax = { files: 4096, bytes: 64 * 2 ** 20, ms: 5000 }
 /** The blocking calls of this many files run without a pause. */
 const filesPerTurn = 64
 const suffixesMax = 100

@@ -1,12 +1,13 @@
 /** Reads and writes an archive's files in the encrypted block format. A file's key is bound to its name. */
 
-import { concatBytes, toHex } from '../../base/bytes.ts'
+import { allocateBytes, concatBytes, emptyBytes, toHex } from '../../base/bytes.ts'
 import { copiesOf, dataFileName, randomNameBytes } from '../../core/archive/names.ts'
 import { encryptedLength, plainBlockBytes } from '../../core/object/encrypted-size.ts'
 import { BlockDecryptor, BlockEncryptor, saltBytes } from '../../core/object/encryption.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
-import type { ArchiveFiles } from '../../ports/archive/files.ts'
+import type { ArchiveFiles, ByteRange } from '../../ports/archive/files.ts'
+import { discard } from '../../wire/byte-pool.ts'
 import type { ArchiveEnv, FileRef, WriteOptions } from '../types.ts'
 import type { ArchiveKeys } from './keys.ts'
 
@@ -30,6 +31,10 @@ export function damagedFile(name: string): StoreError {
 
 export function lengthOf(pieces: Pieces): number {
   return pieces.reduce((sum, piece) => sum + piece.length, 0)
+}
+
+function endOf({ offset, length }: ByteRange): number {
+  return offset + length
 }
 
 export function joinBlocks(blocks: Blocks): Uint8Array | undefined {
@@ -80,21 +85,24 @@ export class EncryptedFiles {
 
   /** `stored` starts at block `first`. */
   decrypt(file: FileRef, stored: Uint8Array, first = 0, end = Infinity): Blocks {
+    return [...this.#blocksOf(file, stored, first, end)]
+  }
+
+  *#blocksOf(file: FileRef, stored: Uint8Array, first: number, end: number): Generator<Uint8Array | undefined> {
     const key = this.keys.fileKey(file)
-    const blocks: (Uint8Array | undefined)[] = []
     let decryptor: BlockDecryptor | undefined
     for (let block = first; block < end && block * plainBlockBytes < file.bytes; block++) {
       const at = (block - first) * limits.blockBytes
+      let plain: Uint8Array | undefined
       decryptor ??= new BlockDecryptor(this.env.crypto, key, file.bytes, block * plainBlockBytes)
       try {
-        blocks.push(decryptor.decrypt(stored.subarray(at, at + limits.blockBytes)))
+        plain = decryptor.decrypt(stored.subarray(at, at + limits.blockBytes))
       } catch (error) {
         if (!isDamage(error)) throw error
-        blocks.push(undefined)
         decryptor = undefined
       }
+      yield plain
     }
-    return blocks
   }
 
   async send(name: string, stored: Pieces, options: WriteOptions, confirm?: () => Promise<void>): Promise<void> {
@@ -106,14 +114,48 @@ export class EncryptedFiles {
 
   /** Reads the blocks from `first` to before `end` of one copy. Rejects with NOT_FOUND if the copy is missing. */
   async read(file: FileRef, copy: string, first = 0, end = Infinity): Promise<Blocks> {
+    const blocks = this.decrypt(file, await this.#get(file, copy, first, end), first, end)
+    if (blocks.includes(undefined)) this.onDamage(copy)
+    return blocks
+  }
+
+  /**
+   * Reads ranges of a pack, sorted by offset, with one request. A range that touches a damaged block is undefined.
+   * Each block is freed as soon as it is copied, because fresh memory costs more than the decryption.
+   */
+  async readRanges(pack: FileRef, ranges: readonly ByteRange[]): Promise<(Uint8Array | undefined)[]> {
+    const first = Math.floor((ranges[0]?.offset ?? 0) / plainBlockBytes)
+    const end = Math.ceil(Math.max(0, ...ranges.map(endOf)) / plainBlockBytes)
+    const stored = await this.#get(pack, pack.name, first, end)
+    const found = ranges.map((range) => (endOf(range) <= pack.bytes ? allocateBytes(range.length) : undefined))
+    let [start, unfinished, isDamaged] = [first * plainBlockBytes, 0, false]
+    for (const plain of this.#blocksOf(pack, stored, first, end)) {
+      for (let at = unfinished; (ranges[at]?.offset ?? Infinity) < start + plainBlockBytes; at++) {
+        const { offset, length } = ranges[at] as ByteRange
+        if (offset + length <= start) unfinished += Number(at === unfinished)
+        else if (plain === undefined) found[at] = undefined
+        else
+          found[at]?.set(
+            plain.subarray(Math.max(0, offset - start), offset + length - start),
+            Math.max(0, start - offset),
+          )
+      }
+      if (plain === undefined) isDamaged = true
+      else discard(plain)
+      start += plainBlockBytes
+    }
+    discard(stored)
+    if (isDamaged) this.onDamage(pack.name)
+    return found
+  }
+
+  async #get(file: FileRef, copy: string, first: number, end: number): Promise<Uint8Array> {
     const offset = first * limits.blockBytes
     const length = Math.min(end * limits.blockBytes, encryptedLength(file.bytes)) - offset
-    if (length <= 0) return []
+    if (length <= 0) return emptyBytes
+    const isIntact = (stored: Uint8Array): boolean => !this.decrypt(file, stored, first, end).includes(undefined)
     try {
-      const open = (stored: Uint8Array): Blocks => this.decrypt(file, stored, first, end)
-      const blocks = open(await this.files.get(copy, { offset, length }, (stored) => !open(stored).includes(undefined)))
-      if (blocks.includes(undefined)) this.onDamage(copy)
-      return blocks
+      return await this.files.get(copy, { offset, length }, isIntact)
     } catch (error) {
       if (isDamage(error)) this.onDamage(copy)
       throw error

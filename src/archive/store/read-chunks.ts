@@ -1,10 +1,9 @@
 /** Reads chunks from packs. Within a window of chunks, neighbours in a pack share a request, whatever their order. */
 
-import { concatBytes, equalBytes } from '../../base/bytes.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import { decodeLocation, locationKey } from '../../core/archive/records.ts'
 import { blockSumsOf, chunkRoot, type Sum } from '../../core/chunk/sums.ts'
 import type { PageChunk } from '../../core/meta/schema/records.ts'
-import { plainBlockBytes } from '../../core/object/encrypted-size.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import type { Batches, ChunkRead, FileRef, StoredChunk, Table } from '../types.ts'
@@ -34,7 +33,6 @@ interface Located {
 interface Span {
   readonly pack: FileRef
   readonly members: Located[]
-  readonly start: number
   end: number
   gapBytes: number
 }
@@ -80,7 +78,7 @@ function spansOf(located: readonly Located[]): Span[] {
     const { pack, offset, length } = member.at
     let span = lastOfPack.get(pack.name)
     if (span === undefined || span.gapBytes + offset - span.end > gapBytesMax) {
-      span = { pack, members: [], start: offset, end: offset, gapBytes: 0 }
+      span = { pack, members: [], end: offset, gapBytes: 0 }
       spans.push(span)
       lastOfPack.set(pack.name, span)
     }
@@ -91,27 +89,16 @@ function spansOf(located: readonly Located[]): Span[] {
   return spans
 }
 
-/** Undefined if the range touches a damaged block. */
-function cut(blocks: readonly (Uint8Array | undefined)[], start: number, length: number): Uint8Array | undefined {
-  const parts: Uint8Array[] = []
-  for (let at = start - (start % plainBlockBytes); at < start + length; at += plainBlockBytes) {
-    const block = blocks[at / plainBlockBytes]
-    if (block === undefined) return undefined
-    parts.push(block.subarray(Math.max(0, start - at), start + length - at))
-  }
-  return concatBytes(parts)
-}
-
 /** Resolves to the members that it has read. */
-async function readSpan(store: EncryptedFiles, { pack, members, start, end }: Span): Promise<Wanted[]> {
+async function readSpan(store: EncryptedFiles, { pack, members }: Span): Promise<Wanted[]> {
   const sum: Sum = (bytes, out, at) => store.env.hasher.sumInto(bytes, out, at)
-  const first = Math.floor(start / plainBlockBytes)
-  const blocks = await store.read(pack, pack.name, first, Math.ceil(end / plainBlockBytes)).catch(damageOnly)
+  const ranges = members.map(({ at }) => at)
+  const found = await store.readRanges(pack, ranges).catch(damageOnly)
   const done: Wanted[] = []
-  let error = isStoreError(blocks) ? blocks : undefined
-  for (const { wanted, at } of members) {
+  let error = isStoreError(found) ? found : undefined
+  for (const [at, { wanted }] of members.entries()) {
     const { chunk } = wanted
-    const bytes = isStoreError(blocks) ? undefined : cut(blocks, at.offset - first * plainBlockBytes, at.length)
+    const bytes = isStoreError(found) ? undefined : found[at]
     if (bytes !== undefined && equalBytes(chunkRoot(sum, bytes.length, blockSumsOf(sum, bytes)), chunk.root)) {
       wanted.read = { chunk, bytes }
       done.push(wanted)

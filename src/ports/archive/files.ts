@@ -19,6 +19,7 @@ export interface ArchiveFiles {
   /**
    * Rejects with NOT_FOUND only if the store says that this file is missing. The result is short if the file ends within the
    * range. Among several versions it prefers the oldest that `accepts` takes, because some stores let a writer backdate one.
+   * The result belongs to the caller, which may free it.
    */
   get(name: string, range?: ByteRange, accepts?: (bytes: Uint8Array) => boolean): Promise<Uint8Array>
   /** In order of their names, including files beneath a delete marker. */

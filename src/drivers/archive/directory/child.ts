@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { Semaphore } from '../../../base/async/semaphore.ts'
 import { withRunningTimeout } from '../../../base/async/timeout.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { readInto } from '../../net/sockets.ts'
 import type { Child } from '../../system/child-run.ts'
 import { processClock } from '../../system/clock.ts'
 import { startChild } from '../../system/spawner.ts'
@@ -28,9 +29,11 @@ export class DirectoryChild {
   /** Resolves when the process is gone, which a hung disk can delay forever. */
   readonly ended: Promise<unknown>
   readonly #path: string
-  readonly #server = createServer({ noDelay: true }, (socket) => this.#admit(socket))
+  readonly #server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) => this.#admit(socket))
   readonly #secret = randomBytes(proofBytes).toString('hex')
   readonly #sockets = new Set<Socket>()
+  /** A 'data' event would bring a fresh buffer for each 64 KiB. */
+  readonly #received = Buffer.allocUnsafeSlow(256 * 1024)
   readonly #turns = new Semaphore(callsMax)
   readonly #waiting = new Map<number, (answer: Answer | undefined) => void>()
   readonly #connected: Promise<Socket | undefined>
@@ -92,17 +95,23 @@ export class DirectoryChild {
     return (await this.#child.ended).output.trim()
   }
 
-  #admit(socket: Socket): void {
-    this.#sockets.add(socket)
-    socket.on('error', () => undefined).on('close', () => this.#sockets.delete(socket))
-    socket.once('data', (proof) => {
+  #admit(accepted: Socket): void {
+    let take = (proof: Buffer): void => {
       if (String(proof) !== this.#secret.slice(0, proofBytes)) return void socket.destroy()
       this.#server.close()
       const onAnswer = (reply: Reply, body: Uint8Array): void => this.#waiting.get(reply.id)?.({ ...reply, body })
-      socket.on('data', frameReader(Buffer.allocUnsafeSlow.bind(Buffer), onAnswer))
+      take = frameReader(Buffer.allocUnsafeSlow.bind(Buffer), onAnswer)
       socket.write(this.#secret.slice(proofBytes))
       this.#onConnected(socket)
+    }
+    const socket = readInto(accepted, {
+      next: () => this.#received,
+      got: (count) => take(this.#received.subarray(0, count)),
+      take: (bytes) => take(bytes),
     })
+    this.#sockets.add(socket)
+    socket.on('error', () => undefined).on('close', () => this.#sockets.delete(socket))
+    socket.resume()
   }
 
   async #exchange(call: Call, body: readonly Uint8Array[]): Promise<Answer | undefined> {

@@ -8,13 +8,13 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { firstGroupOffset } from '../../../src/core/chunk/position.ts'
+import { decodeExtentHeader } from '../../../src/core/chunk/extent-header.ts'
+import { firstGroupOffset, sectorBytes } from '../../../src/core/chunk/position.ts'
 import { readExtentFiles } from '../../../src/drivers/fs/disk-reader.ts'
 import { withExtentPath } from '../../../src/drivers/fs/extent-names.ts'
 import { createXxHasher } from '../../../src/drivers/system/hasher.ts'
 import { parseChunkId } from '../../../src/model/ids.ts'
 import { ExtentScanner, scanBufferBytes } from '../../../src/storage/engine/log/extent-walk.ts'
-import { readExtentHeaders } from '../../../src/storage/engine/log/read-header.ts'
 import { ArchiveSite } from '../../support/archive/site.ts'
 import { exported, listOf } from '../../support/export.ts'
 import { peerOf } from '../../support/peers/peers.ts'
@@ -30,9 +30,12 @@ async function eraseCopies(disk: string, ids: readonly (number | undefined)[]): 
   const [extents, { sumInto }] = [readExtentFiles(disk), await createXxHasher()]
   for (const sequence of await extents.list()) {
     const file = await extents.open(sequence)
-    const { header } = await readExtentHeaders(file, sumInto)
+    // The export also searches a free file, which has the header of its earlier use.
+    const sector = new Uint8Array(sectorBytes)
+    await file.read(sector, 0)
+    const header = decodeExtentHeader(sector, sumInto)
     const scanner = new ExtentScanner(
-      { sequence, file, header, release: () => {} },
+      { sequence: header?.sequence ?? sequence, file, header, release: () => {} },
       sumInto,
       new Uint8Array(scanBufferBytes),
     )

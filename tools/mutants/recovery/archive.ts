@@ -53,7 +53,7 @@ const inDirectory: readonly Mutant[] = [
     'await this.#declines()',
     'false',
   ]),
-  mutant('archive rule 18: a hung call waits for good', 'drivers/archive/directory/child.js', tests('directory/hung'), [
+  mutant('archive rule 18: a hung call has no timeout', 'drivers/archive/directory/child.js', tests('directory/hung'), [
     'processClock, limitMs,',
     'processClock, 1e9,',
   ]),
@@ -61,7 +61,7 @@ const inDirectory: readonly Mutant[] = [
     'range, this.#isUncached',
     'range, false',
   ]),
-  mutant('archive rule 19: a disk may stay away for good', 'core/archive/status.js', directoryJob, [
+  mutant('archive rule 19: a disk may stay away forever', 'core/archive/status.js', directoryJob, [
     'Math.max(awayMs, everyMs',
     'Math.max(awayMs * 1e6, everyMs',
   ]),

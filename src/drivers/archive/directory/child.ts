@@ -1,6 +1,6 @@
 /**
- * Starts the child that does the I/O in one directory, and sends it calls. A call to a hung mount blocks its thread for
- * good, and then keeps its process from ending. So that process is not ours.
+ * Starts the child that does the I/O in one directory, and sends it calls. A call to a hung mount blocks its thread
+ * forever, and then keeps its process from ending. So that process is not ours.
  *
  * It has a socket and no pipe, because a process with direct I/O starts its children through the spawner.
  */

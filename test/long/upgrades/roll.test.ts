@@ -153,8 +153,9 @@ describe('long: a rolling upgrade of three servers', function () {
   it('goes back from a release that starts but serves no S3 request', async () => {
     install('1.0.3')
     writeFileSync(join(newest, 'fault.mjs'), deafGateway(machine('a').port + 80))
-    const program = join(newest, 'dist/src/main/cli.js')
-    writeFileSync(program, readFileSync(program, 'utf8').replace(/^(#!.*\n)?/, `import '../../../fault.mjs'\n`))
+    // The gateway's workers have an entry point of their own, so the fault goes into the module that both load.
+    const program = join(newest, 'dist/src/main/launch/launch.js')
+    writeFileSync(program, `import '../../../../fault.mjs'\n${readFileSync(program, 'utf8')}`)
     expect((await roll('--wait 40s', 4)).failure).to.match(/did not serve .*runs 1\.0\.1 again/)
     expect(units.flatMap(({ runs }) => runs.map((run) => run.output())).join()).to.include('an S3 request failed')
   })

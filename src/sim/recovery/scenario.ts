@@ -119,7 +119,9 @@ export class RecoveryScenario extends SimRun implements RecoveryContext {
     await this.sleep(windowMs)
     const key = dice.pick([...this.#oracle.objects.keys()])
     const victims = dice.shuffle(this.#servers).slice(dice.below(this.#servers.length))
-    await Promise.all(victims.map((server) => server.end(dice.pick(endings))))
+    // A crash can leave a gap in the journal. A single server then has nothing to check its state against (state check rule 3).
+    const needsJournal = field === 'time' && this.#servers.length === 1
+    await Promise.all(victims.map((server) => server.end(dice.pick(needsJournal ? (['stop'] as const) : endings))))
     this.hasWrongRecord = true
     for (const { name, data } of victims)
       if (writeWrongRecord(data.at('meta'), key, field)) this.tell(`wrong ${field} of ${key} on ${name}`)

@@ -200,10 +200,10 @@ export function Overview({ live }: { readonly live: Live }): VNode {
             <CanLose status={status} />
             <Backup status={status} />
           </div>
-          <Refusals nowMs={nowMs} />
           <Endpoint status={status} />
           <Copies status={status} />
           <Archives status={status} />
+          <Refusals nowMs={nowMs} />
           <Charts points={points} marks={marks} />
           <MachineMap status={status} nowMs={nowMs} />
           <Redundancy chunks={status.chunks} />

@@ -9,18 +9,22 @@ import { closest } from '../../base/suggest.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Surroundings } from '../context.ts'
-import { examples, table } from '../format.ts'
+import { examples } from '../format.ts'
 import { listCommands } from './layout.ts'
-import { commandSectionOf, readTopic, topicNames } from './topics.ts'
+import { commandSectionOf, readTopic, topicGroups, topicNames } from './topics.ts'
 
 export function subcommandOf(command: Command, word: string): Command | undefined {
   return command.commands.find((one) => one.name() === word || one.aliases().includes(word))
 }
 
 function listTopics(): string {
-  const rows = topicNames().map((name) => [name, /^# (.*)/.exec(readTopic(name) ?? '')?.[1] ?? ''])
-  if (rows.length === 0) throw new StoreError('NOT_FOUND', 'no help topics are installed: docs/operating is missing')
-  return `${table(['TOPIC', 'TITLE'], rows)}\n\nRead one with "holdfast help TOPIC".\n`
+  const groups = topicGroups()
+  if (groups.length === 0) throw new StoreError('NOT_FOUND', 'no help topics are installed: docs/operating is missing')
+  const width = Math.max(...groups.flatMap(({ topics }) => topics.map(({ length }) => length)))
+  const line = (name: string): string =>
+    `  ${name.padEnd(width)}  ${/^# (.*)/.exec(readTopic(name) ?? '')?.[1] ?? ''}\n`
+  const lists = groups.map(({ title, topics }) => `${title}:\n${topics.map(line).join('')}\n`)
+  return `${lists.join('')}Read one with "holdfast help TOPIC".\n`
 }
 
 /** The command that the words name. Words after a command without subcommands are its arguments. Throws USAGE. */

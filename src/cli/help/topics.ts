@@ -1,20 +1,24 @@
 /**
- * Help topics: the pages of docs/operating and docs/reference, which the package ships beside dist/.
+ * Help topics: the pages of docs/operating and docs/reference, and two of docs/. The package ships them beside dist/.
  *
  * A topic is a page (`nodes`) or one of its sections (`nodes/drain`). A slash separates them because some shells treat
  * `#` as a pattern.
  */
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { isMissingFile } from '../../config/small-file.ts'
 import type { Terminal } from '../progress.ts'
 
 const docs = new URL('../../../../docs/', import.meta.url)
 const folders = ['operating', 'reference']
+/** The pages for users in docs/ itself. The others there are about the code. */
+const topPages = ['SECURITY.md', 'VOLUMES.md']
 /** Pages whose file name is not a usable topic. */
 const renamed = new Map([
   ['operating/README', 'operating'],
   ['reference/configuration', 'options'],
+  ['SECURITY', 'security'],
+  ['VOLUMES', 'volumes'],
 ])
 /** Former pages and sections that the messages and alerts of earlier releases name. */
 const moved = new Map([
@@ -40,6 +44,10 @@ function pagesIn(folder: string): string[] {
   }
 }
 
+function allPages(): string[] {
+  return [...folders.flatMap(pagesIn), ...topPages.filter((path) => existsSync(new URL(path, docs)))]
+}
+
 /** Converts a path such as `docs/operating/repair.md#rate` to its topic, `repair/rate`. A topic stays unchanged. */
 function topicOf(reference: string): string {
   const [path = '', ...section] = reference.split('#')
@@ -50,7 +58,22 @@ function topicOf(reference: string): string {
 }
 
 export function topicNames(): string[] {
-  return folders.flatMap(pagesIn).map(topicOf).sort()
+  return allPages().map(topicOf).sort()
+}
+
+/**
+ * The topics under the headings of the manual's index, in its order. A topic is in the first section that links to it.
+ * Those that no section links to come first.
+ */
+export function topicGroups(): { title: string; topics: string[] }[] {
+  const index = new URL('README.md', docs)
+  const sections = existsSync(index) ? readFileSync(index, 'utf8').split(/^## /m).slice(1) : []
+  const left = new Set(topicNames())
+  const groups = sections.map((section) => {
+    const linked = [...section.matchAll(/\]\(([^)#]+\.md)/g)].map(([, path = '']) => topicOf(path))
+    return { title: section.slice(0, section.indexOf('\n')), topics: linked.filter((topic) => left.delete(topic)) }
+  })
+  return [{ title: 'General', topics: [...left] }, ...groups].filter(({ topics }) => topics.length > 0)
 }
 
 /** The headings of a Markdown page, with their offsets and the anchors that GitHub gives them. */
@@ -78,7 +101,7 @@ function sectionOf(page: string, anchor: string): string | undefined {
 /** The Markdown text of a topic; undefined when there is no such topic. An unknown section yields the whole page. */
 export function readTopic(reference: string): string | undefined {
   const [name, anchor] = topicOf(reference).split('/')
-  const path = folders.flatMap(pagesIn).find((one) => topicOf(one) === name)
+  const path = allPages().find((one) => topicOf(one) === name)
   if (path === undefined) return undefined
   const page = readFileSync(new URL(path, docs), 'utf8')
   return anchor === undefined ? page : (sectionOf(page, anchor) ?? page)
@@ -97,7 +120,7 @@ export function commandSectionOf(reference: string): string | undefined {
 export function withHelpCommands(terminal: Terminal): Terminal {
   const replace = (text: string): string =>
     text.replace(
-      /(?<=[ (])docs\/(?:operating|reference)\/[\w-]+\.md(#[\w-]+)?/g,
+      /(?<=[ (])docs\/(?:(?:operating|reference)\/[\w-]+|SECURITY|VOLUMES)\.md(#[\w-]+)?/g,
       (path) => `"holdfast help ${topicOf(path)}"`,
     )
   return new Proxy(terminal, {

@@ -8,6 +8,7 @@ import { expect } from 'chai'
 import type { Command } from 'commander'
 import type { Environment } from '../../../src/config/environment.ts'
 import { examples, table } from '../../../src/cli/format.ts'
+import { topicNames } from '../../../src/cli/help/topics.ts'
 import { addMainCommands } from '../../../src/main/commands/all.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { commandTree } from '../../../tools/reference.ts'
@@ -75,8 +76,33 @@ describe('help', () => {
     const listed = (await run('help topics')).out
     for (const topic of topics) {
       expect((await run(`help ${topic}`)).out, topic).to.include(readFileSync(`docs/operating/${topic}.md`, 'utf8'))
-      expect(listed).to.match(new RegExp(`^${topic} +\\S`, 'm'))
+      expect(listed).to.match(new RegExp(`^  ${topic} +\\S`, 'm'))
     }
+  })
+
+  it('lists each topic once, under its heading in the index of the manual', async () => {
+    const { out } = await run('help topics')
+    const groups = new Map(
+      out.split('\n\n').map((group) => [group.split(':\n')[0], group.match(/(?<=^ {2})\S+/gm) ?? []]),
+    )
+    expect([...groups.values()].flat().sort()).to.deep.equal(topicNames())
+    const headings = {
+      General: 'operating',
+      Start: 'server',
+      Use: 'volumes',
+      Operate: 'security',
+      Reference: 'options',
+    }
+    for (const [heading, topic] of Object.entries(headings)) expect(groups.get(heading), heading).to.include(topic)
+    expect(groups.has('Internals')).to.equal(false)
+  })
+
+  it('prints the pages on volumes and security', async () => {
+    expect((await run('help volumes')).out).to.equal(readFileSync('docs/VOLUMES.md', 'utf8'))
+    expect((await run('help docs/VOLUMES.md#limits')).out).to.match(/^## Limits\n/)
+    const page = readFileSync('docs/SECURITY.md', 'utf8')
+    expect((await run('help security')).out).to.equal(`${(await run('security --help')).out}\n${page}`)
+    expect((await run('help security/what-is-not-protected')).out).to.match(/^## What is not protected\n/)
   })
 
   it('prints the usage and then the runbook when a name is both', async () => {
@@ -142,7 +168,7 @@ describe('help', () => {
 
   it('suggests a topic for a misspelt one, and reads no other file', async () => {
     expect((await run('help monitorng')).err).to.include('did you mean monitoring?')
-    expect((await run('help ../RULES')).code).to.equal(2)
+    for (const path of ['../RULES', 'docs/RULES.md']) expect((await run(`help ${path}`)).code, path).to.equal(2)
   })
 
   it('names the help command in place of the path of a runbook, but leaves names of objects alone', async () => {

@@ -67,7 +67,7 @@ requires(...siteRequirements()).describe('the install guide, on three machines',
   })
 
   it('replaces a meta node', async () => {
-    const guide = new Guide('metadata/replacement')
+    const guide = new Guide('metadata/replacing-a-separate-node')
     await site.run(guide.next('meta remove'))
     await site.run(guide.next('systemctl start'))
     await site.untilProbe('livez', ['10.0.0.3:8400'])

@@ -46,7 +46,7 @@ groups:
           severity: warning
         annotations:
           summary: 'For 30 minutes, the loss of one machine would have lost data or stopped the cluster'
-          description: '"holdfast status" shows under "can lose" whether the data or the metadata is the cause.'
+          description: '"holdfast status --details" shows under "can lose" whether the data or the metadata is the cause.'
           runbook: docs/operating/nodes.md#what-the-cluster-can-lose
 
       - alert: HoldfastChunksOnOneMachine
@@ -235,7 +235,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value }} disks have less than 10 % free space'
-          description: 'Full disks accept no new chunks. When too few disks have space, puts fail with NO_SPACE and repair has no target. "holdfast status" shows how much is reclaimable.'
+          description: 'Full disks accept no new chunks. When too few disks have space, puts fail with NO_SPACE and repair has no target. "holdfast status --details" shows how much is reclaimable.'
           runbook: docs/operating/disks.md#full-disks
 
       - alert: HoldfastSpaceHeld
@@ -255,7 +255,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The metadata backup is stale, or too few machines have a recent one'
-          description: 'The loss of all meta nodes would lose every change since the last backup. "holdfast status" gives its age.'
+          description: 'The loss of all meta nodes would lose every change since the last backup. "holdfast status --details" gives its age.'
           runbook: docs/operating/backup.md#stale-backups
 
       - alert: HoldfastRescueUnproven

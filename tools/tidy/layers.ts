@@ -87,6 +87,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'sdk/usage/types.ts',
       'cli/archive/facts.ts',
       'cli/can-lose.ts',
+      'cli/summary/failure.ts',
+      'cli/summary/protection.ts',
       'cli/endpoint/rows.ts',
       'cli/data/rewind/totals.ts',
       'sdk/rewind/types.ts',

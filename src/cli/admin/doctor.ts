@@ -23,13 +23,14 @@ import { noArchive } from '../archive/facts.ts'
 import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
 import { listDisks } from '../../sdk/disks/list.ts'
-import { showDiskProblems, showSmartCoverage } from '../disks/text.ts'
+import { lacksSmart, showDiskProblems, showSmartCoverage } from '../disks/text.ts'
 import { type SavingOffer, savingOffer, showOffer } from '../erasure/offer.ts'
 import { showEta } from './repair.ts'
-import { showRepairRoom, showSpaceLines } from './space.ts'
+import { hasRepairRoom, showRepairRoom, showSpaceLines } from './space.ts'
 import { showFailureTolerance } from '../can-lose.ts'
 import { isLeaderless, screenMs, statusWithin } from './status.ts'
 import { clusterSections } from '../help/bug-report.ts'
+import { causesFirst, type Failure, failureOf, showVerdict } from '../summary/failure.ts'
 
 interface Finding {
   readonly code: string
@@ -43,13 +44,17 @@ interface Finding {
 
 interface Diagnosis {
   readonly verdict: string
+  /** The cause and the first step. Absent if the status has no finding. */
+  readonly failure?: Failure
   readonly scope: readonly string[]
   readonly logs: readonly LogLine[]
   readonly impact: readonly string[]
   /** The most urgent first. */
   readonly advice: readonly Finding[]
-  /** Findings that need no action. */
+  /** Findings that need no action now. */
   readonly notices: readonly Finding[]
+  /** The lines of `scope` and `impact` that name a missing protection. */
+  readonly gaps: readonly string[]
   readonly writeTest: readonly DiskWriteTest[]
   /** Of S3 clients. Absent if there are none, or the caller may not see them. */
   readonly refusals?: readonly RefusedRequests[]
@@ -124,14 +129,22 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   else if (short > 0) impact.push(`${plural(short, 'chunk')} under-replicated${eta.join('')}`)
   impact.push(...showSpaceLines(status).map((line) => line.join(': ')))
   impact.push(...showFailureTolerance(status).map((line) => line.join(': ')))
-  if (chunks.degraded === 0) impact.push(...showRepairRoom(status))
+  if (chunks.degraded === 0 && hasRepairRoom(status)) impact.push(...showRepairRoom(status))
+  return impact
+}
+
+async function gapsOf(run: Run, status: ClusterStatus): Promise<string[]> {
+  if (isLeaderless(status)) return []
+  const gaps = status.chunks.degraded === 0 && !hasRepairRoom(status) ? showRepairRoom(status) : []
+  const disks = listDisks(status.nodes)
+  if (lacksSmart(disks)) gaps.push(...showSmartCoverage(disks))
   if (status.clusterVersion >= archiveVersion && status.archives === undefined)
-    impact.push(`${noArchive}: see "holdfast help archive"`)
+    gaps.push(`${noArchive}: see "holdfast help archive"`)
   if (await lacksUndo(run, status))
-    impact.push(
+    gaps.push(
       'deletes and overwrites are final without undo or versioning: "holdfast defaults set --undo 7d" turns undo on',
     )
-  return impact
+  return gaps
 }
 
 /** True for a cluster of `holdfast server` without the default that a new one gets. */
@@ -198,6 +211,7 @@ function refused({ message: summary }: StoreError, logs: readonly LogLine[]): Di
     impact: ['this machine cannot read the status; other clients may be unaffected'],
     advice: [withAdvice({ code: 'ACCESS_REFUSED', severity: 'critical', summary })],
     notices: [],
+    gaps: [],
     writeTest: [],
   }
 }
@@ -219,11 +233,15 @@ async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagn
   const advice = [...status.codes, ...failed, ...policies.codes]
     .map(withAdvice)
     .sort((a, b) => rank(a.severity) - rank(b.severity))
+  const [gaps, failure] = [await gapsOf(run, status), isLeaderless(status) ? undefined : failureOf(status)]
+  const scope = [...scopeOf(status), ...policies.scope]
   return {
     verdict: status.verdict === 'healthy' && failed.length > 0 ? 'degraded' : status.verdict,
-    scope: [...scopeOf(status), ...policies.scope],
+    scope,
     logs: advice.length === 0 || dir === null ? [] : run.surroundings.recentLogs(dir),
-    impact: await impactOf(run, status, writes),
+    ...(failure && { failure }),
+    impact: [...(await impactOf(run, status, writes)), ...gaps.filter((line) => !scope.includes(line))],
+    gaps,
     advice,
     notices: status.notices.map(withAdvice),
     writeTest: writes.disks,
@@ -235,19 +253,39 @@ async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagn
 function headline(verdict: string): string {
   if (verdict === 'refused') return 'Access to the cluster failed, so its state is not known.'
   if (verdict === 'no answer') return 'The cluster did not answer, so its state is not known.'
-  return verdict === 'no quorum' ? 'The cluster has no quorum.' : `The cluster is ${verdict}.`
+  if (verdict === 'data-lost') return 'The cluster has data that cannot be read.'
+  return verdict === 'no quorum' ? 'The cluster has no quorum.' : `The cluster is ${showVerdict(verdict)}.`
 }
 
-function show({ verdict, scope, logs, impact, advice, notices, refusals, saving }: Diagnosis): string {
+/** "nothing to do" appears only if no part of the diagnosis gives advice. */
+function showAdvice({ advice, notices, gaps, refusals, saving }: Diagnosis): string[] {
+  const blocks = causesFirst(advice).map(({ code, summary, advice: known }) => {
+    const title = `${code}: ${summary}`
+    if (known === null) return [title, 'this binary does not know the code: use the version that the cluster runs']
+    const { meaning, check, act, verify, undo, page } = known
+    const steps = { means: meaning, check, do: act, verify, undo, more: `docs/operating/${page}` }
+    return [title, ...Object.entries(steps).map(([step, text]) => `  ${step.padEnd(7)}${text.replaceAll('`', '"')}`)]
+  })
+  if (refusals !== undefined)
+    blocks.push([`S3 requests were refused: ${refusalCaution}`, ...showRefusals(refusals).map((line) => `  ${line}`)])
+  const later = notices.flatMap(({ code, summary, advice: known }) => [
+    `notice ${code}: ${summary}`,
+    ...(known === null ? [] : [`  ${known.act.replaceAll('`', '"')}`]),
+  ])
+  if (later.length + gaps.length > 0) blocks.push([...later, ...gaps])
+  if (blocks.length > 0) return blocks.flatMap((block, at) => (at === 0 ? block : ['', ...block]))
+  return [saving === undefined ? 'nothing to do' : 'nothing is urgent']
+}
+
+function show(diagnosis: Diagnosis): string {
+  const { verdict, failure, scope, logs, impact, gaps, advice, saving } = diagnosis
+  const factsOf = (all: readonly string[]): string[] => all.flatMap((line) => (gaps.includes(line) ? [] : `   ${line}`))
   const lines = [
     headline(verdict),
+    ...(failure === undefined ? [] : [`Cause: ${failure.cause}`, `Next step: ${failure.next}`]),
     '',
     '1. Scope: what is affected',
-    ...scope.map((line) => `   ${line}`),
-    ...notices.flatMap(({ code, summary, advice: known }) => [
-      `   notice ${code}: ${summary}`,
-      ...(known === null ? [] : [`     ${known.act.replaceAll('`', '"')}`]),
-    ]),
+    ...factsOf(scope),
   ]
   lines.push('', '2. Logs: recent warnings and errors')
   for (const { timeMs, node, level, text } of logs) {
@@ -260,27 +298,8 @@ function show({ verdict, scope, logs, impact, advice, notices, refusals, saving 
         : '   no logs on this machine: search the logs of the nodes named above for "level":"warn" and "error"',
     )
   }
-  lines.push('', '3. Impact: what clients notice', ...impact.map((line) => `   ${line}`), '', '4. Advice')
-  if (advice.length === 0 && !refusals?.some(({ user }) => user !== '')) lines.push('   nothing to do')
-  for (const [at, { code, summary, advice: known }] of advice
-    .filter(({ coveredBy }) => coveredBy === undefined)
-    .entries()) {
-    if (at > 0) lines.push('')
-    lines.push(`   ${code}: ${summary}`)
-    if (known === null) lines.push('   this binary does not know the code: use the version that the cluster runs')
-    else {
-      const { meaning, check, act, verify, undo, page } = known
-      const steps = { means: meaning, check, do: act, verify, undo, more: `docs/operating/${page}` }
-      for (const [step, text] of Object.entries(steps)) lines.push(`     ${step.padEnd(7)}${text.replaceAll('`', '"')}`)
-    }
-  }
-  if (refusals !== undefined) {
-    if (advice.length > 0) lines.push('')
-    lines.push(
-      `   S3 requests were refused: ${refusalCaution}`,
-      ...showRefusals(refusals).map((line) => `     ${line}`),
-    )
-  }
+  lines.push('', '3. Impact: what clients notice', ...factsOf(impact))
+  lines.push('', '4. Advice', ...showAdvice(diagnosis).map((line) => line && `   ${line}`))
   if (saving !== undefined) lines.push('', '5. Saving: optional', ...showOffer(saving))
   return lines.join('\n')
 }

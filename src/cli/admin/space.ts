@@ -59,12 +59,17 @@ export function showSpaceLines(status: ClusterStatus): string[][] {
   return rescue === undefined ? lines : [...lines, ['rescue', rescue]]
 }
 
+export function hasRepairRoom(status: ClusterStatus): boolean {
+  const room = repairRoomOf(status)
+  return room?.hasSpareDisk === true && room.lackingBytes === 0
+}
+
 /** One line for `doctor`, or none while that is not known. */
 export function showRepairRoom(status: ClusterStatus): string[] {
   const room = repairRoomOf(status)
   if (room === undefined) return []
   const { disk, hasSpareDisk, lackingBytes } = room
-  if (hasSpareDisk && lackingBytes === 0) return ['repair has room for the loss of any one disk']
+  if (hasRepairRoom(status)) return ['repair has room for the loss of any one disk']
   const lacks = hasSpareDisk ? `lacks about ${showBytes(lackingBytes)}` : 'has no spare disk'
   return [`repair ${lacks} for the loss of ${diskName(disk)}: full protection would return only with a replacement`]
 }

@@ -1,4 +1,4 @@
-/** `status`: the state of the cluster on one screen, verdict first. */
+/** `status`: a summary for a terminal, and the details for a pipe. Both start with the verdict. */
 
 import { archiveRows } from '../archive/facts.ts'
 import type { Command } from 'commander'
@@ -32,6 +32,7 @@ import { showScrubLine } from './scrub.ts'
 import { showSpaceLines } from './space.ts'
 import { showShare } from '../tasks/work.ts'
 import { endpointRows } from '../endpoint/rows.ts'
+import { showLeaderlessSummary, showSummary } from '../summary/text.ts'
 
 const watchMs = 1000
 const rowsDefault = 24
@@ -39,6 +40,7 @@ const rowsDefault = 24
 export const screenMs = 5000
 const leaderShare = 0.6
 const surveyShare = 0.3
+const drillsMs = 1000
 
 /** True if no leader answered. Only the `meta` field of the status is then valid. */
 export function isLeaderless({ codes }: Pick<ClusterStatus, 'codes'>): boolean {
@@ -196,6 +198,15 @@ export function showStatus(status: ClusterStatus): string {
   return parts.join('\n')
 }
 
+async function textOf(run: Run, status: ClusterStatus, isSummary: boolean): Promise<string> {
+  if (!isSummary) return showStatus(status)
+  const columns = run.surroundings.stdout.columns || columnsDefault
+  if (isLeaderless(status)) return showLeaderlessSummary(status, columns)
+  // Neither an older leader nor an election may hide the status.
+  const drills = await run.store.admin.drills.status({ ...run.limits, timeoutMs: drillsMs }).catch(() => undefined)
+  return showSummary({ status, drills, nowMs: Date.now() }, columns)
+}
+
 /** Truncates `text` to fit the terminal, so that the verdict at the top does not scroll away in a large cluster. */
 export function fitScreen(text: string, rows: number, columns: number): string {
   const lines = text.split('\n')
@@ -203,9 +214,10 @@ export function fitScreen(text: string, rows: number, columns: number): string {
   const fits = lines.findIndex((line) => (free -= Math.max(1, Math.ceil(line.length / columns))) < 0)
   if (fits < 0) return text
   const shown = Math.max(1, fits - 1)
-  return [...lines.slice(0, shown), `... and ${plural(lines.length - shown, 'line')} more: "holdfast status"`].join(
-    '\n',
-  )
+  return [
+    ...lines.slice(0, shown),
+    `... and ${plural(lines.length - shown, 'line')} more: "holdfast status --details"`,
+  ].join('\n')
 }
 
 /** Redraws the screen on a terminal. Otherwise appends to the output. */
@@ -215,11 +227,11 @@ function draw({ print, surroundings: { stdout } }: Run, text: string): void {
   else print(`${text}\n`)
 }
 
-async function watch(run: Run): Promise<void> {
+async function watch(run: Run, isSummary: boolean): Promise<void> {
   for (;;) {
     let text: string
     try {
-      text = showStatus(await statusWithin(run, screenMs))
+      text = await textOf(run, await statusWithin(run, screenMs), isSummary)
     } catch (error) {
       if (run.limits.signal.aborted) throw error
       text = describeError(asStoreError(error, 'status'), false)
@@ -238,15 +250,26 @@ async function watch(run: Run): Promise<void> {
   }
 }
 
+interface StatusFlags extends CommonOptions {
+  readonly watch?: boolean
+  readonly details?: boolean
+  readonly summary?: boolean
+}
+
 export function addStatusCommands(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('status'))
-    .description('show the health of the cluster on one screen')
+    .description('show whether the data is safe, and what protects it')
+    .option('--details', 'show all findings, nodes and disks; the default in a pipe')
+    .option('--summary', 'show only the summary; the default on a terminal')
     .option('--watch', 'refresh every second')
-    .action((flags: CommonOptions & { watch?: boolean }) =>
+    .action((flags: StatusFlags) =>
       runWithStore(surroundings, flags, async (run) => {
+        if (flags.details === true && flags.summary === true)
+          throw new StoreError('USAGE', 'give either --details or --summary')
+        const isSummary = !run.json && flags.details !== true && (flags.summary ?? surroundings.stdout.isTTY === true)
         if (flags.watch === true) {
           if (run.json) throw new StoreError('USAGE', '--json prints one document: leave out --watch')
-          return watch(run)
+          return watch(run, isSummary)
         }
         const allowedMs = flags.timeout === undefined ? screenMs : parseTime(flags.timeout, '--timeout')
         const status = await statusWithin(
@@ -254,7 +277,7 @@ export function addStatusCommands(program: Command, surroundings: Surroundings):
           Math.min(screenMs, allowedMs),
           allowedMs > screenMs || flags.timeout === undefined,
         )
-        run.result(status, showStatus(status))
+        run.result(status, await textOf(run, status, isSummary))
         if (isLeaderless(status)) throw new ExitWith(errorTable.NO_QUORUM.exit)
       }),
     )

@@ -5,10 +5,18 @@ import { diskName } from '../../model/disks/name.ts'
 import type { DiskDirected, ListedDisk } from '../../sdk/disks/types.ts'
 import { plural, showBytes, table } from '../format.ts'
 
+function isSmartUnread({ usage, smart }: ListedDisk): boolean {
+  return usage !== null && (smart === 'unknown' || smart === 'stale')
+}
+
+export function lacksSmart(disks: readonly ListedDisk[]): boolean {
+  return disks.some(isSmartUnread)
+}
+
 /** For how many of the working disks SMART is read, and why not for the others. */
 export function showSmartCoverage(disks: readonly ListedDisk[]): string[] {
   const working = disks.filter(({ usage }) => usage !== null)
-  const unread = working.filter(({ smart }) => smart === 'unknown' || smart === 'stale')
+  const unread = working.filter(isSmartUnread)
   const reasons = new Set(
     unread.flatMap(({ machine, smartReason }) => (smartReason ? `on ${machine}, ${smartReason}` : [])),
   )

@@ -1,7 +1,7 @@
 /** The admin calls of live drills. */
 
 import { unaffordableReason } from '../../core/drills/state.ts'
-import { anotherDrill } from '../../core/meta/drills/execute.ts'
+import { anotherDrill, readLatestDrills } from '../../core/meta/drills/execute.ts'
 import { drillResults, liveFaults, type Targets } from '../../model/drills/live.ts'
 import { StoreError } from '../../model/errors.ts'
 import { nameOf } from '../../wire/checks.ts'
@@ -88,7 +88,8 @@ export function createDrillCalls(
       requireLeader(deps)
       await barrier(caller)
       const [running, { last }] = [lease.running(), lease.record]
-      return { ...(running && { running }), ...(last && { last }), unavailable: lease.unavailable() }
+      const latest = [...readLatestDrills(deps.machine.points.records)]
+      return { ...(running && { running }), ...(last && { last }), latest, unavailable: lease.unavailable() }
     },
     directDrill: async (request, _ticket, caller) => {
       requireLeader(deps)

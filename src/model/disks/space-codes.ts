@@ -7,7 +7,7 @@ export const spaceCodes = {
     check:
       '`holdfast disk ls` shows the space of each disk, and `holdfast usage` that of each bucket. Other programs may use the same filesystem.',
     act: 'Add a disk to each machine that the message names with `holdfast disk add MACHINE:PATH`, enlarge its filesystem, or add a machine. Or remove objects, old versions, or the files of other programs. Never remove a file inside a disk directory or a data directory.',
-    verify: 'The finding clears. The `space` lines of `holdfast status` show how long the space lasts.',
+    verify: 'The finding clears. The `space` lines of `holdfast status --details` show how long the space lasts.',
     undo: 'Removed objects cannot be brought back.',
     page: 'space.md#warnings',
   },
@@ -53,7 +53,7 @@ export const spaceCodes = {
     meaning:
       'The loss of all meta nodes would lose more than it should. With `holdfast server`, fewer machines than there are meta nodes have stored a metadata backup in the last 3 hours. Any other cluster holds data and has had no backup for 26 hours. This is a notice: it does not change the verdict.',
     check:
-      'The `backup` line of `holdfast status` shows the last backup. On a machine of `holdfast server`, the log event `metadata backup failed` gives the cause.',
+      'The `backup` line of `holdfast status --details` shows the last backup. On a machine of `holdfast server`, the log event `metadata backup failed` gives the cause.',
     act: 'With `holdfast server`, start the machine, or repair or add a disk. Otherwise run `holdfast backup FILE`, and schedule it.',
     verify: 'The notice clears.',
     undo: 'Nothing to undo.',
@@ -62,7 +62,7 @@ export const spaceCodes = {
   BACKUP_GIVEN_UP: {
     meaning:
       'The cluster needed space, and reclaimed data that was deleted or overwritten after the newest metadata backup. A restore of that backup would lose those objects and volumes. Live data is not affected. This is a notice: it does not change the verdict.',
-    check: 'The `backup` line of `holdfast status` says when the data was given up.',
+    check: 'The `backup` line of `holdfast status --details` says when the data was given up.',
     act: 'Take a new backup with `holdfast backup`. If the notice returns, back up more often or add disks.',
     verify: 'The notice clears.',
     undo: 'Not possible: the data is gone.',

@@ -17,6 +17,8 @@ export interface Targets {
 }
 
 export const liveDrillVersion = 5
+/** From this cluster version, the last drill of each scenario is recorded. */
+export const latestDrillsVersion = 6
 
 export const drillLimits = {
   /** A drill and its fault end after this long without a renewal. It outlasts an election and a machine's search for the leader. */

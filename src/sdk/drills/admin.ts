@@ -53,10 +53,11 @@ export function createDrillsAdmin({ clock, entropy }: Env, meta: MetaCaller): Dr
     )
   const status = (options: CallLimits = {}): Promise<DrillStatus> =>
     within(clock, options, 'read the status of drills', async (signal) => {
-      const { running, last, unavailable } = await meta.call('drillStatus', {}, { signal })
+      const { running, last, latest, unavailable } = await meta.call('drillStatus', {}, { signal })
       return {
         running: running ? drillOf(running) : null,
         last: last ? { ...drillOf(last), passed: last.passed } : null,
+        ...(latest.length > 0 && { latest: latest.map((one) => ({ ...drillOf(one), passed: one.passed })) }),
         unavailable: unavailable || null,
       }
     })

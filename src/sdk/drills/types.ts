@@ -14,6 +14,8 @@ export interface DrillStatus {
   readonly running: LiveDrill | null
   /** The last one that ran to its end. */
   readonly last: (LiveDrill & { readonly passed: boolean }) | null
+  /** The same for each scenario, newest first. Absent if none has run at cluster version 6 or later. */
+  readonly latest?: readonly (LiveDrill & { readonly passed: boolean })[]
   /** Why the cluster cannot inject faults itself. Null if it can. */
   readonly unavailable: string | null
 }

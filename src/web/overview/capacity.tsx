@@ -71,9 +71,9 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
       ) : (
         <>
           <p class="headline">
-            {showBytes(capacity.freeBytes)} free{' '}
+            {space?.usable ? `${showBytes(space.usable.bytes)} usable` : `${showBytes(capacity.freeBytes)} free`}{' '}
             <small>
-              of {showBytes(capacity.totalBytes)}
+              {space?.usable && `${showBytes(capacity.freeBytes)} free `}of {showBytes(capacity.totalBytes)}
               {room !== undefined && !space?.usable && `, room for up to ${showBytes(room)} of objects`}
             </small>
           </p>

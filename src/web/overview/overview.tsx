@@ -1,7 +1,8 @@
-/** The Overview view. It leads with capacity, what can be lost, the backup and the copies. Load, machines and repair follow. */
+/** The Overview view. It leads with the verdict, the usable space and the protection against each loss. The details follow. */
 
 import type { VNode } from 'preact'
 import { showBytes } from '../../cli/format.ts'
+import { causesFirst, failureOf } from '../../cli/summary/failure.ts'
 import type { LiveState } from '../../console/protocol.ts'
 import { CodeList } from '../codes.tsx'
 import { IncidentTable } from '../incidents.tsx'
@@ -14,6 +15,7 @@ import { MachineMap, MetaNodes } from './map.tsx'
 import { Refusals } from './refusals.tsx'
 import { Archives, Backup, CanLose, Copies } from './safety.tsx'
 import { Endpoint } from './endpoint.tsx'
+import { Summary, withQuotedCommands } from './summary.tsx'
 
 type Status = NonNullable<LiveState['status']>
 
@@ -34,16 +36,14 @@ function asSentence(text: string): string {
   return text === '' ? '' : `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
 }
 
-/** The status summary without its leading verdict, which the heading already shows. */
-function sentenceOf({ verdict, summary, chunks, erasure }: Status): string {
-  if (verdict === 'healthy') {
-    if (chunks.total === 0) return 'Nothing is stored yet.'
-    return erasure === null
-      ? 'Every chunk is fully replicated.'
-      : 'Every chunk is fully replicated or in a whole stripe.'
-  }
-  const rest = summary.startsWith(verdict) ? summary.slice(verdict.length).replace(/^[:;\s]+/, '') : summary
-  return asSentence(rest)
+/** The line below the verdict. */
+function sentenceOf(status: Status): string {
+  const { verdict, summary, chunks, erasure } = status
+  const failure = failureOf(status)
+  if (failure !== undefined) return `${asSentence(failure.cause)} ${asSentence(failure.effect)}`.trim()
+  if (verdict !== 'healthy') return asSentence(summary.replace(/^[a-z-]+: /, ''))
+  if (chunks.total === 0) return 'Nothing is stored yet.'
+  return erasure === null ? 'Every chunk is fully replicated.' : 'Every chunk is fully replicated or in a whole stripe.'
 }
 
 function troubleOf({ contact, reason }: LiveState): string {
@@ -72,17 +72,24 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
   const [tone, word] = verdictOf(state)
   const isLive = contact === 'live'
   const silentMs = nowMs - (statusMs || sinceMs)
+  const current = isLive ? status : null
   const codes =
-    isLive && status !== null
-      ? [...status.codes, ...status.notices].filter(({ coveredBy }) => coveredBy === undefined)
-      : []
+    current === null
+      ? []
+      : [...causesFirst(current.codes), ...current.notices.filter(({ coveredBy }) => coveredBy === undefined)]
+  const next = current === null ? undefined : failureOf(current)?.next
   return (
     <section class={`verdict ${tone}`} aria-label="Verdict">
       <div class="word">
         <StatusIcon tone={tone} />
         <div>
           <h1 tabIndex={-1}>{word}</h1>
-          <p>{isLive && status !== null ? sentenceOf(status) : troubleOf(state)}</p>
+          <p>{current === null ? troubleOf(state) : sentenceOf(current)}</p>
+          {next !== undefined && (
+            <p>
+              <b>Next step:</b> {withQuotedCommands(next)}
+            </p>
+          )}
         </div>
       </div>
       {!isLive && contact !== 'starting' && (
@@ -94,6 +101,7 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
           <MetaNodes meta={named(survey, status)} />
         </>
       )}
+      {current !== null && <Summary status={current} nowMs={nowMs} />}
       {codes.length > 0 && <CodeList codes={codes} />}
     </section>
   )

@@ -52,7 +52,7 @@ export function Backup({ status }: StatusProps): VNode {
     ['Rescue', showRescue(status)],
   ].filter(([, text]) => text)
   return (
-    <Panel title="Last verified backup" note="of the metadata">
+    <Panel title="Last verified backup" note="of the metadata only, without object data">
       <p class="headline">
         <StatusIcon tone={last === null || last.stale ? 'warn' : 'good'} />{' '}
         {last === null ? 'None' : showAgo(0, last.ageMs)} {last?.stale === true && <small>stale</small>}

@@ -18,6 +18,6 @@ describe('status --watch', () => {
     const shown = fitScreen(text, 10, 80).split('\n')
     expect(shown[0]).to.equal('healthy')
     expect(shown).to.have.length(9)
-    expect(shown.at(-1)).to.equal('... and 24 lines more: "holdfast status"')
+    expect(shown.at(-1)).to.equal('... and 24 lines more: "holdfast status --details"')
   })
 })

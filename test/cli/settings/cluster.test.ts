@@ -434,14 +434,16 @@ describe('admin commands', () => {
       const { code, out, err } = await run('doctor')
       expect(code, err).to.equal(0)
       const order = ['1. Scope', '2. Logs', 'disk failed', '3. Impact', '2 chunks cannot be read now', '4. Advice']
-      const places = [...order, 'CHUNKS_LOST', 'NODE_DOWN', 'FROM_THE_FUTURE'].map((text) => out.indexOf(text))
+      const places = [...order, 'NODE_DOWN', 'CHUNKS_LOST', 'FROM_THE_FUTURE'].map((text) => out.indexOf(text))
       expect(places).to.deep.equal([...places].sort((a, b) => a - b))
       expect(places).not.to.include(-1)
       expect(out).to.contain('"holdfast help nodes/node-down"').and.contain('no leader; no answer from m2')
     })
 
-    it('says so when nothing is wrong', async () => {
-      fake.status = { verdict: 'healthy', codes: [] }
+    it('says "nothing to do" only when it has no advice', async () => {
+      fake.status = { verdict: 'healthy', codes: [], clusterVersion: 5 }
+      expect((await run('doctor')).out).to.match(/4\. Advice\n {3}SMART is read for 0.*\n {3}no archive protects.*\n$/)
+      fake.status = { verdict: 'healthy', codes: [], clusterVersion: 4, nodes: [] }
       expect((await run('doctor')).out).to.contain('nothing to do')
     })
   })

@@ -1,7 +1,7 @@
 /** One live drill at a time, its record and the notices (docs/operating/drills.md, "Safety"). */
 
 import { expect } from 'chai'
-import { type DrillCommand, executeDrillCommand } from '../../../src/core/meta/drills/execute.ts'
+import { type DrillCommand, executeDrillCommand, readLatestDrills } from '../../../src/core/meta/drills/execute.ts'
 import { decodeCommand } from '../../../src/core/meta/schema/commands.ts'
 import type { Transaction } from '../../../src/core/meta/view.ts'
 import { DrillLease } from '../../../src/meta/drills/lease.ts'
@@ -12,8 +12,12 @@ const dayMs = 86_400_000
 function cluster(count = 3, version = 5) {
   const clock = new ManualClock()
   const raft = { term: 1 }
-  let stored: unknown
-  const records = { get: () => stored, put: (_key: unknown, _schema: unknown, value: unknown) => void (stored = value) }
+  const stored = new Map<unknown, unknown>()
+  const records = {
+    cluster: () => ({ version }),
+    get: (key: unknown) => stored.get(key),
+    put: (key: unknown, _schema: unknown, value: unknown) => void stored.set(key, value),
+  }
   const machines = Array.from({ length: count }, () => ({ joinedMs: clock.wallMs(), member: { state: 'member' } }))
   const propose = async (bytes: Uint8Array): Promise<unknown> => {
     executeDrillCommand(records as unknown as Transaction, decodeCommand(bytes) as DrillCommand)
@@ -30,7 +34,8 @@ function cluster(count = 3, version = 5) {
       () => 'begun',
       (error: Error) => error.message,
     )
-  return { clock, raft, lease, begin, notices: () => lease.notices().map(({ code }) => code) }
+  const latest = () => readLatestDrills(records as unknown as Transaction).map(({ id, passed }) => [id, passed])
+  return { clock, raft, lease, begin, latest, notices: () => lease.notices().map(({ code }) => code) }
 }
 
 describe('the lease of a live drill', () => {
@@ -72,6 +77,26 @@ describe('the lease of a live drill', () => {
       await begin(round)
       await lease.end(round, 'passed')
     }
+  })
+
+  it('remembers the last result of each scenario, from version 6', async () => {
+    const [old, present] = [cluster(3, 5), cluster(3, 6)]
+    for (const { lease } of [old, present]) {
+      for (const [id, scenario, result] of [
+        ['one', 'lose-machine', 'passed'],
+        ['two', 'wrong-delete', 'passed'],
+        ['three', 'lose-machine', 'failed'],
+        ['four', 'wrong-delete', 'aborted'],
+      ] as const) {
+        await lease.begin(id, scenario)
+        await lease.end(id, result)
+      }
+    }
+    expect(old.latest()).to.eql([])
+    expect(present.latest()).to.eql([
+      ['three', false],
+      ['two', true],
+    ])
   })
 
   it('asks for no drill where none is possible, and writes nothing below version 5', async () => {

@@ -8,15 +8,23 @@ import { optional } from '../schema/bucket-settings.ts'
 export const drillsKey: Uint8Array = utf8('1D')
 
 const drill = { id: text, scenario: text, startedMs: uint }
+const endedDrill = struct({ ...drill, passed: bool })
 
 export const drillsRecord = struct({
   running: optional(struct(drill)),
   /** The last one that ran to its end. */
-  last: optional(struct({ ...drill, passed: bool })),
+  last: optional(endedDrill),
   /** Those since then, which may have left their buckets behind. */
   abortedIds: list(text),
 })
 export type DrillsRecord = TypeOf<typeof drillsRecord>
+
+/** From cluster version 6. */
+export const latestDrillsKey: Uint8Array = utf8('~d')
+
+/** The last drill of each scenario that ran to its end, newest first. */
+export const latestDrillsRecord = list(endedDrill)
+export type LatestDrills = TypeOf<typeof latestDrillsRecord>
 
 export const drillCommands = {
   /** Refused while another drill runs. */

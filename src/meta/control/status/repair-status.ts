@@ -48,7 +48,7 @@ export const parkTexts: Readonly<Record<ParkReason, string>> = {
   'source-away': 'no node with a valid replica is connected to the leader',
   'no-target': 'no other node can hold a replica: add a node or bring one back, or replace a failed disk',
   'no-space':
-    'the nodes that could take a replica are full: add disks, unless "holdfast status" shows reclaimable space',
+    'the nodes that could take a replica are full: add disks, unless "holdfast status --details" shows reclaimable space',
   'no-better-zone': 'no disk in another zone, machine or node can take a replica',
   'being-deleted': 'an older replica is still being deleted from the target disk',
   'list-full': `the chunk already has the maximum of ${limits.replicasMax} replicas: stop the node that a replica is being moved off`,

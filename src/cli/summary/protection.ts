@@ -1,0 +1,215 @@
+/** What protects against each kind of loss, and when that was last proven. The console shows it too. */
+
+import type { ArchiveStatus } from '../../model/archive/status.ts'
+import { showForecast } from '../../model/disks/space.ts'
+import type { HealthCodeName } from '../../model/health-codes.ts'
+import { showAge } from '../../model/tasks/tasks.ts'
+import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
+import type { DrillStatus } from '../../sdk/drills/types.ts'
+import { plural, showBytes } from '../format.ts'
+
+export interface Protection {
+  readonly loss: 'a disk' | 'a machine' | 'a wrong delete' | 'the site'
+  /** `partly`: the protection is incomplete or outdated, or its last test failed. */
+  readonly state: 'yes' | 'partly' | 'no' | 'unknown'
+  /** Commands are in double quotes. */
+  readonly text: string
+}
+
+export interface ProtectionFacts {
+  readonly status: ClusterStatus
+  /** Undefined if they could not be read. */
+  readonly drills: DrillStatus | undefined
+  readonly nowMs: number
+}
+
+type Answer = Omit<Protection, 'loss'>
+
+/** The lines about protection say the same as these notices. */
+export const noticesOfProtection: readonly string[] = [
+  'ARCHIVE_MISSING',
+  'MACHINES_FEW',
+  'META_ONE_MACHINE',
+  'REPLICAS_LIMITED',
+] satisfies HealthCodeName[]
+
+const machinesMin = 3
+const unknown: Answer = { state: 'unknown', text: 'the leader is too old to say' }
+const notNow: Answer = { state: 'no', text: 'not until the failure above is repaired' }
+const onOneDrive: Answer = { state: 'no', text: 'all copies are on one drive: "holdfast disk add MACHINE:PATH"' }
+
+function ago(ageMs: number): string {
+  return `${showAge(Math.max(0, ageMs))} ago`
+}
+
+function has({ codes, notices }: ClusterStatus, ...names: readonly HealthCodeName[]): boolean {
+  return [...codes, ...notices].some(({ code }) => names.some((name) => name === code))
+}
+
+function nodesInUse({ nodes }: ClusterStatus): ClusterStatus['nodes'] {
+  return nodes.filter(({ mode }) => mode !== 'decommissioned')
+}
+
+/** True while something is down or under-replicated, so that the tolerance is lower than usual. */
+function isImpaired(status: ClusterStatus): boolean {
+  return (
+    status.chunks.degraded > 0 ||
+    has(status, 'MACHINE_DOWN', 'NODE_DOWN', 'NODE_MAINTENANCE', 'META_DOWN', 'META_CANNOT_WRITE', 'DISK_FAILED')
+  )
+}
+
+/** The first of `scenarios` is the one to advise. */
+function provenByDrill(what: string, scenarios: readonly string[], facts: ProtectionFacts, canRun: boolean): Answer {
+  const { drills, nowMs } = facts
+  if (drills === undefined) return { state: 'yes', text: what }
+  const [last] = [...(drills.latest ?? []), ...(drills.last ? [drills.last] : [])]
+    .filter(({ scenario }) => scenarios.includes(scenario))
+    .sort((a, b) => b.startedMs - a.startedMs)
+  if (last?.passed === true) return { state: 'yes', text: `${what}; drill passed ${ago(nowMs - last.startedMs)}` }
+  // A drill adds a fault, so it is never advised during one.
+  const command = canRun && facts.status.verdict === 'healthy' ? `: "holdfast drill ${scenarios[0]} --live"` : ''
+  if (last === undefined) return { state: 'yes', text: `${what}; not proven${command}` }
+  return { state: 'partly', text: `${what}; drill FAILED ${ago(nowMs - last.startedMs)}${command}` }
+}
+
+/** A scrub proves that the other copies can be read. The disk that was read longest ago counts. */
+function showScrubbed({ status: { scrub }, nowMs }: ProtectionFacts): string {
+  const times = scrub?.disks.map(({ finishedMs }) => finishedMs) ?? []
+  const oldestMs = times.reduce((a, b) => Math.min(a, b), times[0] ?? 0)
+  return oldestMs === 0 ? 'the first scrub has not ended' : `all copies scrubbed ${ago(nowMs - oldestMs)}`
+}
+
+/** The leader counts each directory as a disk. Those of one filesystem fail together. */
+function onSharedFilesystems(facts: ProtectionFacts, machinesLost: number): Answer {
+  const places = nodesInUse(facts.status).flatMap(({ machine, disks }) =>
+    disks.map(({ filesystem }) => ({ machine, filesystem })),
+  )
+  const machineOf = new Map(places.map(({ filesystem, machine }) => [filesystem, machine]))
+  if (machineOf.size < 2) return onOneDrive
+  // Whatever survives a machine survives a drive in it.
+  return machinesLost > 0 && places.every(({ filesystem, machine }) => machineOf.get(filesystem) === machine)
+    ? { state: 'yes', text: `any 1 drive may fail; ${showScrubbed(facts)}` }
+    : { state: 'partly', text: 'some disks share a filesystem: "holdfast help disks/shared-filesystems"' }
+}
+
+function againstDisk(facts: ProtectionFacts): Answer {
+  const { status } = facts
+  const { tolerance } = status
+  if (tolerance === null) return unknown
+  if (tolerance.data.disks > 0 && has(status, 'FILESYSTEM_SHARED'))
+    return onSharedFilesystems(facts, tolerance.machines)
+  if (tolerance.disks > 0)
+    return { state: 'yes', text: `any ${plural(tolerance.disks, 'disk')} may fail; ${showScrubbed(facts)}` }
+  if (tolerance.data.disks > 0) {
+    const dataDisks = `${plural(tolerance.data.disks, 'data disk')} may fail`
+    return { state: 'partly', text: `${dataDisks}, but no disk with metadata; ${showScrubbed(facts)}` }
+  }
+  if (isImpaired(status)) return notNow
+  const isShort = nodesInUse(status).flatMap(({ disks }) => disks).length < 2
+  if (has(status, 'DRIVE_SHARED'))
+    return { state: 'no', text: 'some disks share a drive: "holdfast disk add MACHINE:PATH"' }
+  return isShort
+    ? onOneDrive
+    : { state: 'no', text: 'some data has no copy on another drive: "holdfast help defaults/replicas"' }
+}
+
+function againstMachine(facts: ProtectionFacts): Answer {
+  const { status, drills } = facts
+  const { tolerance } = status
+  if (tolerance === null) return unknown
+  if (tolerance.machines > 0) {
+    const what = `any ${plural(tolerance.machines, 'machine')} may fail`
+    return provenByDrill(what, ['lose-machine', 'lose-machine-silently'], facts, drills?.unavailable === null)
+  }
+  const names = [...nodesInUse(status), ...status.meta].map(({ machine }) => machine)
+  const count = new Set(names.filter(Boolean)).size
+  if (count < machinesMin) {
+    const join = `${machinesMin - count} more: "holdfast server --join ADDRESS"`
+    return tolerance.data.machines > 0
+      ? { state: 'partly', text: `the data survives, but service stops; add ${join}` }
+      : { state: 'no', text: `it needs ${machinesMin} machines; add ${join}` }
+  }
+  if (isImpaired(status)) return notNow
+  return tolerance.data.machines > 0
+    ? { state: 'partly', text: 'the data survives, but the metadata has no spare member: "holdfast doctor"' }
+    : { state: 'no', text: 'some data has no copy on another machine: "holdfast doctor"' }
+}
+
+function againstDelete(facts: ProtectionFacts): Answer {
+  const { undo } = facts.status
+  const final = 'only in buckets with versioning'
+  if (undo === undefined) return { state: 'no', text: `${final}; undo needs "holdfast upgrade"` }
+  const { bucketsOn, bucketsOff, defaultPeriodMs, horizonMs, limitedBy } = undo
+  if (bucketsOn === 0 && (bucketsOff > 0 || defaultPeriodMs === 0)) {
+    const command = defaultPeriodMs === 0 ? 'defaults set --undo 7d' : 'bucket undo BUCKET default'
+    return { state: 'no', text: `${final}: "holdfast ${command}"` }
+  }
+  const reach = horizonMs === 0 ? 'undo is on' : `undo reaches back ${showAge(Math.max(0, facts.nowMs - horizonMs))}`
+  const gaps = [
+    ...(limitedBy === 'space' || limitedBy === 'metadata' ? ['limited by space'] : []),
+    ...(bucketsOff > 0 ? [`off in ${plural(bucketsOff, 'bucket')}`] : []),
+  ]
+  const answer = provenByDrill([reach, ...gaps].join(', '), ['wrong-delete'], facts, true)
+  return bucketsOff > 0 ? { ...answer, state: 'partly' } : answer
+}
+
+/** Why the newest point of an archive would not bring everything back, or is older than it should be. */
+function faultOf({ point, late, state, rehearsal, lost, failures, settings }: ArchiveStatus): string | undefined {
+  if (point?.state === 'damaged' || lost !== null) return 'DAMAGED'
+  if (rehearsal?.outcome === 'failed') return 'rehearsal FAILED'
+  if (state === 'paused') return 'PAUSED'
+  if (late) return 'LATE'
+  if (failures.length > 0) return 'FAILING'
+  return settings.excluded.length > 0 ? `without ${plural(settings.excluded.length, 'bucket')}` : undefined
+}
+
+function byArchive(archive: ArchiveStatus, status: ClusterStatus): Answer {
+  const { name, target, point, proven, directory } = archive
+  const details = '"holdfast archive status"'
+  if (point === null) return { state: 'no', text: `archive ${name} has no complete point yet: ${details}` }
+  const what = `archived ${ago(point.ageMs)}${directory ? `, if ${target} is off site` : ''}`
+  const fault = faultOf(archive)
+  if (fault !== undefined) return { state: 'partly', text: `${what}, ${fault}: ${details}` }
+  if (has(status, 'MASTER_KEY_NOT_EXPORTED', 'ARCHIVE_KEY_NOT_EXPORTED'))
+    return { state: 'partly', text: `${what}; a restore needs the key: "holdfast master-key export"` }
+  const proof = proven ? `restore rehearsed ${ago(proven.ageMs)}` : 'not proven: "holdfast archive rehearse"'
+  return { state: 'yes', text: `${what}; ${proof}` }
+}
+
+function againstSite({ status }: ProtectionFacts): Answer {
+  const order = ['yes', 'partly', 'no']
+  const [best] = (status.archives ?? [])
+    .filter(({ readOnly }) => !readOnly)
+    .map((archive) => byArchive(archive, status))
+    .sort((a, b) => order.indexOf(a.state) - order.indexOf(b.state))
+  if (best !== undefined) return best
+  if (has(status, 'TAKEOVER_PENDING'))
+    return { state: 'no', text: 'no new point is made until the takeover: "holdfast help takeover"' }
+  const command = '"holdfast archive add --to URL"'
+  const rules = status.replication.filter(({ kind }) => kind === 'replication')
+  const buckets = new Set([...rules, ...status.pairedBuckets].map(({ bucket }) => bucket)).size
+  return buckets === 0
+    ? { state: 'no', text: `there is no copy elsewhere: ${command}` }
+    : { state: 'partly', text: `replication covers ${plural(buckets, 'bucket')}; for everything: ${command}` }
+}
+
+export function protectionOf(facts: ProtectionFacts): Protection[] {
+  return [
+    { loss: 'a disk', ...againstDisk(facts) },
+    { loss: 'a machine', ...againstMachine(facts) },
+    { loss: 'a wrong delete', ...againstDelete(facts) },
+    { loss: 'the site', ...againstSite(facts) },
+  ]
+}
+
+/** The room for further objects, which is less than the free space of the disks. */
+export function showRoom({ space, objects, bytes }: ClusterStatus): string {
+  const stored = `${showBytes(bytes)} stored in ${plural(objects, 'object')}`
+  if (space?.usable === undefined) return `not known now; ${stored}`
+  const { usable } = space
+  const forecast = showForecast(space)
+  const coded = usable.erasure?.buckets.length
+    ? ` (${showBytes(usable.erasure.bytes)} at ${usable.erasure.scheme})`
+    : ''
+  return `${showBytes(usable.bytes)} more fit${coded}; ${stored}${forecast && `; lasts ${forecast}`}`
+}

@@ -39,6 +39,7 @@ const stopPollMs = 2000
 const busyPollMs = 10_000
 const advice = 'See docs/operating/metadata.md, Wrong records'
 const retry = { firstMs: 1000, maxMs: 3_600_000 }
+const noSpaceMsDefault = 600_000
 /** The other member waits 30 s for its reader. */
 const journalWait = { ms: 500, count: 40 }
 /** A rebuild from a larger backup takes many minutes. If the cluster needs this member, that waits for the next start. */
@@ -54,6 +55,8 @@ export interface CheckOptions {
   readonly restartMember: () => Promise<void>
   /** Shared with the rehearsal of an export, so that the machine loads one copy of the metadata at a time. */
   readonly scratchTurn?: Mutex | undefined
+  /** A shorter lack of space, as during a compaction, is not reported. */
+  readonly noSpaceMs?: number
   /** The newest backup is damaged, or holds a state that has been replaced. */
   readonly onNeedsBackup: () => void
   /** An older backup may now be pruned. */
@@ -117,27 +120,40 @@ export class StateChecker {
   async run(): Promise<void> {
     const { clock, entropy, log } = this.#env
     const backoff = new Backoff(retry)
+    const { noSpaceMs = noSpaceMsDefault } = this.#options
     let dueMs = 0
+    let noSpace: { readonly sinceMs: number; readonly message: string } | undefined
     this.#signal.addEventListener('abort', () => this.wake(), { once: true })
     await this.#removeLeftover().catch(() => undefined)
     while (!this.#signal.aborted) {
       this.#wake = new AbortController()
       let waitMs = Math.max(0, dueMs - clock.monotonicMs())
       try {
-        if (waitMs === 0) waitMs = await this.#step()
+        if (waitMs === 0) {
+          waitMs = await this.#step()
+          noSpace = undefined
+        }
         if (waitMs === retry.maxMs) backoff.reset()
       } catch (error) {
         const { code, message } = asStoreError(error, 'check the metadata')
         if (!this.#signal.aborted)
           log[code === 'NO_SPACE' ? 'warn' : 'info']('metadata check put off', { reason: message })
+        if (code === 'NO_SPACE') noSpace = { sinceMs: noSpace?.sinceMs ?? clock.monotonicMs(), message }
         waitMs = backoff.next(entropy.unit())
+        // The report must end soon after space was freed.
+        if (code === 'NO_SPACE') waitMs = Math.min(waitMs, noSpaceMs / 2)
         dueMs = clock.monotonicMs() + waitMs
       }
       const problem = (await this.#record().catch(() => undefined))?.problem
       if (problem) this.#task.failed(new StoreError('CORRUPT', `${problem}. ${advice}`))
+      else if (noSpace !== undefined && clock.monotonicMs() - noSpace.sinceMs >= noSpaceMs)
+        // With the code NO_SPACE, the task would count as waiting for a cause that has its own finding.
+        this.#task.failed(new Error(noSpace.message))
       else this.#task.succeeded()
       if (this.#signal.aborted) break
-      await sleep(clock, problem ? Math.min(waitMs, reportMs) : waitMs, this.#wake.signal).catch(() => undefined)
+      await sleep(clock, problem || noSpace ? Math.min(waitMs, reportMs) : waitMs, this.#wake.signal).catch(
+        () => undefined,
+      )
     }
     this.#task.close()
   }

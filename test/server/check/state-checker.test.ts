@@ -113,6 +113,23 @@ describe('the check of a state', () => {
     }),
   )
 
+  it(
+    'reports a lack of space that lasts, until there is space again',
+    onCheckedMachine(async (machine, cluster) => {
+      const task = () => machine.tasks.list().find(({ name }) => name === 'check the metadata')!
+      const { device } = machine.data
+      const { capacityBytes } = device
+      device.capacityBytes = 400 * 2 ** 20
+      await machine.put(1)
+      await cluster.sleep(30_000)
+      assert.notEqual(task().state, 'failing')
+      await cluster.until('the report', () => task().state === 'failing', 60_000)
+      assert.match(task().error, /needs \d+ MiB more free space/)
+      device.capacityBytes = capacityBytes
+      await cluster.until('its end', () => task().state !== 'failing', 30_000)
+    }),
+  )
+
   for (const suffix of ['.hfb', '.hfj']) {
     it(
       `raises no alarm if its ${suffix} files are damaged, and goes on with later ones`,

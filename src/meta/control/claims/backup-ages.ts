@@ -119,7 +119,7 @@ export class BackupAges {
   #idleMachinesFinding(): string | undefined {
     const context = this.#context
     const members = this.#members()
-    const dueMs = context.confirmedMs() - backupAgeLimits.missedIntervals * backupAgeLimits.intervalMsDefault
+    const dueMs = context.confirmedMs() - firstBackupMs
     const isOverdue = context.points
       .machines()
       .some(({ member }) => member !== undefined && members.includes(member.id) && member.sinceMs < dueMs)

@@ -102,15 +102,15 @@ describe('the age of backups', () => {
   )
 
   it(
-    'reports a machine that has been a member for 3 hours and has never stored a backup',
+    'reports a machine that has been a member for 5 minutes and has never stored a backup',
     onShortGrace({}, async (cluster) => {
       const { points, committedMs: sinceMs, replicator } = cluster.leadership.context
       const machines = [{ member: { id: replicator.status().id, sinceMs } }]
       Object.assign(points, { machines: () => machines })
       const notices = () => cluster.leadership.claims.backupAges.notices().map(({ summary }) => summary)
-      await setClocks(cluster, 2 * hourMs)
+      await cluster.sleep(4 * 60_000)
       assert.deepEqual(notices(), [])
-      await setClocks(cluster, 4 * hourMs)
+      await cluster.sleep(2 * 60_000)
       assert.match(notices().join(), /^no machine has stored a metadata backup: /)
     }),
   )

@@ -12,9 +12,15 @@ import type { Credentials } from '../../../src/model/access/security.ts'
 import type { ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
 import { type ComposeCommand, ComposeProject, findCompose } from '../../support/compose-project.ts'
 import { runCli, shell, spawnCli, until } from '../../support/processes.ts'
+import { blocksOf } from '../../support/readme.ts'
 import { requires } from '../../support/requires.ts'
 
 const waitMs = 300_000
+
+/** The README's three commands, as arguments of Compose. The test has no terminal. */
+const [up = [], kill = [], status = []] = (blocksOf('README.md').find((code) => code.startsWith('docker')) ?? '')
+  .split('\n')
+  .map((line) => line.replace(' exec ', ' exec -T ').split(' ').slice(2))
 
 describe('long: docker-compose.yml', () => {
   it('names three meta and four storage nodes in two zones, published on loopback only', async () => {
@@ -40,7 +46,7 @@ requires(typeof compose === 'string' ? { [compose]: false } : {}).describe(
       meta = [7401, 7402, 7403].map((port) => project.at(port)).join(',')
       file = join(project.directory, 'file')
       await writeFile(file, randomBytes(10_000_000))
-      await project.run('up', '--build', '--detach')
+      await project.run(...up)
     })
 
     after(async () => {
@@ -94,8 +100,8 @@ requires(typeof compose === 'string' ? { [compose]: false } : {}).describe(
     })
 
     it('re-replicates the chunks of a killed container, and restarts a container whose process died', async () => {
-      await project.run('kill', 's2')
-      await until('s2 is missed', async () => !(await cli('status')).startsWith('healthy'), waitMs)
+      await project.run(...kill)
+      await until('s2 is missed', async () => (await project.run(...status)).includes('NODE_DOWN'), waitMs)
       await expectFile()
       await until(
         'all chunks have all copies without it',

@@ -3,23 +3,25 @@
  * After each step, the applications write with the keys and the CA that they have always had, and read all their data.
  */
 
-import { existsSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect } from 'chai'
 import type { ErasureStatus } from '../../../src/sdk/api/erasure-types.ts'
 import { sha256 } from '../../support/content.ts'
 import { printedKey } from '../../support/guides/guide.ts'
 import type { Host } from '../../support/guides/host.ts'
-import { Site, siteRequirements } from '../../support/guides/site.ts'
+import { Site } from '../../support/guides/site.ts'
 import type { OtherStore } from '../../support/peers/minio-machine.ts'
-import { requires } from '../../support/requires.ts'
 import { Application } from './application.ts'
 import {
   addMachine,
   breakDrive,
   dataDirectory,
+  fillDrives,
   insertDrive,
-  npmStandIn,
+  installOf050,
+  installOfThisBuild,
+  needsDrives,
+  percentsUsed,
   startMinio,
   startRelease040,
 } from './machines.ts'
@@ -27,8 +29,7 @@ import { Page } from './manual.ts'
 import { carry, Team, volumeBytes } from './team.ts'
 
 const MiB = 2 ** 20
-const programs = ['minio', 'mc', 'qemu-io', 'mkfs.xfs', 'xfs_io']
-const needs = requires(...siteRequirements(), ...programs, { 'loop devices': existsSync('/dev/loop-control') })
+const needs = needsDrives('minio', 'mc', 'qemu-io')
 const server = new Page('server')
 const archive = new Page('archive')
 const volumes = new Page('../VOLUMES')
@@ -103,15 +104,27 @@ needs.describe("long: a team's first year", () => {
     await team.work()
   })
 
-  it('upgrades one machine at a time', async () => {
+  it('upgrades to release 0.5.0, one machine at a time', async () => {
     const upgrade = new Page('upgrade')
     for (const host of team.servers) {
-      await host.run(upgrade.block('npm install -g', npmStandIn))
+      await host.run(upgrade.block('npm install -g', await installOf050()))
       await site.untilProbe('readyz', [`${host.address}:8480`])
       await team.untilHealthy('VERSION_BEHIND')
       await team.work()
     }
     expect(await team.run(upgrade.command('holdfast upgrade --yes'))).to.include('from version 4')
+    await team.expectWhole()
+  })
+
+  it('rolls from release 0.5.0 to this build, and turns undo on', async () => {
+    const upgrade = new Page('upgrade')
+    for (const host of team.servers) await host.run(upgrade.command('npm install -g', installOfThisBuild()))
+    await team.run(upgrade.command('upgrade --roll --yes'))
+    await team.untilHealthy('VERSION_BEHIND')
+    await team.work()
+    expect(await team.run('holdfast status --summary')).to.match(/a wrong delete +NO [^]*"holdfast upgrade"/)
+    expect(await team.run(upgrade.command('holdfast upgrade --yes'))).to.include('from version 5')
+    await team.run(upgrade.command('defaults set --undo 7d'))
     await team.expectWhole()
   })
 
@@ -225,6 +238,16 @@ needs.describe("long: a team's first year", () => {
     await team.expectWhole()
   })
 
+  it('takes back the deletion of all objects of a bucket that has never had versions', async () => {
+    const at = { photos: 'documents', '2h': new Date().toISOString() }
+    await delay(1000)
+    await team.run('holdfast rm -r documents')
+    expect(await team.report('ls -r documents')).to.eql([])
+    const plan = await team.run(`! ${new Page('recover').command('holdfast revert', at)}`)
+    await team.run(/to do it: (.*)/.exec(plan)?.[1] ?? expect.fail(plan))
+    await team.expectWhole()
+  })
+
   it('loses all machines, and restores the archive on an empty one with the master key of the first day', async () => {
     await team.run(archive.command('archive run --wait'))
     for (const { number } of team.servers) await site.powerOff(number)
@@ -253,5 +276,23 @@ needs.describe("long: a team's first year", () => {
     await startNbd()
     await untilCoded('videos', 3 * MiB)
     await team.expectWhole()
+  })
+
+  it('archives to a NAS at 80 % full, and restores onto a machine that the data fills to 80 %', async () => {
+    const [directory, documents] = [new Page('archive-directory'), team.applications['documents']!]
+    const scans = Array.from({ length: 31 }, (_, at) => [`scans-${at}`, 16 * MiB] as const)
+    for (const host of team.servers) await fillDrives(host, 80)
+    await documents.put(team.endpoint(), Object.fromEntries(scans))
+    const named = { 'add --to': 'add --name nas --to', ' --wait': ' --name nas --wait' }
+    await team.run(directory.block('archive add --to /mnt/nas', named))
+    for (const { number } of team.servers) await site.powerOff(number)
+
+    const host = await addMachine(site, 8, '768M')
+    team.servers = [host]
+    await carry('master.key', site.own, host)
+    await team.run(new Page('recover').block('--restore --from'))
+    for (const percent of await percentsUsed(host)) expect(percent).to.be.at.least(80)
+    await documents.put(team.endpoint(), { 'after the restore': MiB })
+    await team.verify()
   })
 })

@@ -75,6 +75,7 @@ interface Stopped {
   /** For example "machine b". */
   readonly subject: string
   readonly count: number
+  /** In maintenance, which a clean stop begins too. */
   readonly isPlanned: boolean
 }
 
@@ -129,7 +130,7 @@ function showStart({ subject, count, isPlanned }: Stopped, isDataMissing: boolea
   if (isDataMissing) {
     return `start ${subject}. ${count > 1 ? 'Their' : 'Its'} disks may hold the missing data, so remove and replace nothing first`
   }
-  if (isPlanned) return `start ${subject} when the work is done, and stop no other`
+  if (isPlanned) return `start ${subject}, and stop no other`
   return `start ${subject}, and stop no other. If ${count > 1 ? 'one' : 'it'} is lost, see "holdfast help recover"`
 }
 
@@ -143,7 +144,7 @@ export function failureOf(status: ClusterStatus): Failure | undefined {
   const disks = findings.some(({ code }) => code === 'DISK_FAILED') ? showFailedDisks(status) : ''
   const stopped = isOneOf(ofStoppedNodes, lead) ? stoppedOf(status) : undefined
   if (stopped !== undefined) {
-    const down = `${stopped.subject} ${stopped.count > 1 ? 'are' : 'is'} down${stopped.isPlanned ? ' for maintenance' : ''}`
+    const down = `${stopped.subject} ${stopped.count > 1 ? 'are' : 'is'} ${stopped.isPlanned ? 'stopped' : 'down'}`
     return {
       cause: disks === '' ? down : `${down}, and ${disks}`,
       effect,

@@ -159,7 +159,7 @@ describe('the summary of the status', () => {
         const nodes = [node('a'), node('b', { health: 'down', mode }), deadDisk]
         const status = cluster({ verdict: 'data-lost', codes, nodes, meta, chunks })
         const text = showSummary({ status, drills: noDrills, nowMs }, 200)
-        expect(text).to.match(/^data missing: machine b is down.*, and disk 5 \(c:\/disks\/a\) has failed\n/)
+        expect(text).to.match(/^data missing: machine b is (down|stopped), and disk 5 \(c:\/disks\/a\) has failed\n/)
         expect(text).to.match(/^effect +7 chunks cannot be read/m)
         expect(text).to.match(/^next +start machine b\. Its disks may hold the missing data/m)
         expect(text).not.to.match(/machine remove|disk replace/)

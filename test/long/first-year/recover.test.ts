@@ -89,13 +89,14 @@ needsDrives().describe('long: the page on recovery', () => {
   })
 
   it('starts a stopped machine, and replaces a lost one', async () => {
-    const isDown = /^\w[^\n]*: machine machine2 is down\n[^]*^next +start machine machine2,/m
+    const is = (state: string) =>
+      new RegExp(`^[a-z ]+: machine machine2 is ${state}\\n[^]*^next +start machine machine2,`, 'm')
     await site.machine(2).run('sudo systemctl stop holdfast-server')
-    await untilStatus(isDown)
+    await untilStatus(is('stopped'))
     await site.machine(2).run(next('systemctl start'))
     await team.untilHealthy()
     await site.powerOff(team.servers.splice(1, 1)[0]!.number)
-    await untilStatus(isDown)
+    await untilStatus(is('down'))
     await team.first.run(next('machine remove', { 'remove b': 'remove machine2' }))
     guide.next('--join')
     await join(await addMachine(site, 4))

@@ -29,7 +29,8 @@ describe('the bundle', () => {
   beforeEach(() => {
     root = mkdtempSync(join(tmpdir(), 'holdfast-bundle-'))
     cache = join(root, 'dist/bundle/cli.cache')
-    const built = ['.tsbuildinfo', 'bundle', 'src/main/cli.js', 'src/main/launch', 'src/cli/object-commands.js']
+    const modules = ['main/cli.js', 'main/launch', 'cli/object-commands.js', 'drivers/process']
+    const built = ['.tsbuildinfo', 'bundle', ...modules.map((name) => `src/${name}`)]
     for (const path of ['bin', 'package.json', ...built.map((name) => `dist/${name}`)]) {
       cpSync(path, join(root, path), { recursive: true, filter: (name) => !name.includes('.cache') })
     }

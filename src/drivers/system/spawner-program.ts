@@ -1,5 +1,6 @@
 /** The spawner process (see spawner.ts). It runs the programs that its parent asks for and ends with its parent. */
 
+import { nameProcess } from '../process/name.ts'
 import { type Child, type ChildEnd, type ChildRequest, runChild } from './child-run.ts'
 
 /** Without `request`, an order to kill the child `id`. `end` comes only when no child runs. */
@@ -20,6 +21,7 @@ async function run(id: number, request: ChildRequest): Promise<void> {
   process.send?.(reply, () => undefined)
 }
 
+nameProcess('hf-spawner')
 process.on('message', (order: SpawnerOrder) => {
   if (order === 'end') process.exit(0)
   const { id, request } = order

@@ -5,12 +5,15 @@
  * Invariant: a bundle is not used if the compiler has produced other code since it was made.
  */
 
+import './node-version.ts'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { crc32 } from 'node:zlib'
 import { isObjectCommand } from '../../cli/object-commands.ts'
+import { nameProcess } from '../../drivers/process/name.ts'
 import { CachedScript } from './cached-script.ts'
+import { processName } from './process-name.ts'
 import type * as Programs from './programs.ts'
 import {
   allowMoreShapes,
@@ -67,6 +70,7 @@ export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
   const dist = fileURLToPath(new URL('../../..', import.meta.url)).slice(0, -1)
   const command = /^[a-z][a-z3-]{0,20}$/.exec(process.argv[2] ?? '')?.[0] ?? program
   const isServer = servers.includes(command)
+  nameProcess(isServer ? processName(command, process.argv.slice(3)) : 'holdfast')
   if (isServer) resetHeapFlags()
   const bundle = openBundle(dist, command)
   const evaluate = bundle?.run() as ((require: NodeJS.Require, dist: URL) => typeof Programs) | undefined

@@ -2,6 +2,7 @@
 
 import { rmSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
+import { nameProcess } from '../../drivers/process/name.ts'
 import { asStoreError, type ErrorCode } from '../../model/errors.ts'
 import { killSelf } from '../process/exit.ts'
 
@@ -41,6 +42,7 @@ function abandon(directory: string): void {
 export function serveRehearsal<Request, Event>(
   run: (request: Request, context: ChildContext<Event>) => Promise<unknown>,
 ): void {
+  nameProcess('hf-rehearsal')
   const directory = process.argv[2] ?? ''
   const serve = async (request: Request): Promise<void> => {
     await mkdir(directory, { mode: 0o700 })

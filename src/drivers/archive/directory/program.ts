@@ -2,8 +2,11 @@
 
 import { connect } from 'node:net'
 import { alignedMemory } from '../../fs/aligned-memory.ts'
+import { nameProcess } from '../../process/name.ts'
 import { entriesOf, locate, readRange, removeFile, renameSynced, writeSynced } from './calls.ts'
 import { type Call, frameReader, proofBytes, type Request, secretVariable, sendFrame } from './frames.ts'
+
+nameProcess('hf-archive-io')
 
 const secret = process.env[secretVariable] ?? ''
 const memoryStepBytes = 2 ** 20

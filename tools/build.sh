@@ -15,6 +15,7 @@ changes() {
 }
 if [ "${1:-}" = --if-changed ] && [ -z "$(changes 2>&1)" ]; then exit 0; fi
 
+node <src/main/launch/node-version.ts
 mkdir -p src/wire/gen src/drivers/erasure/gen dist/src/wire/gen
 rm -f $stamp
 touch $stamp-next

@@ -1,6 +1,7 @@
 #!/bin/sh
 # npm's `prepare` script: builds the program when npm makes a package, for `npm pack` or for an install from git.
 set -eu
+node <src/main/launch/node-version.ts
 
 # npm also runs `prepare` after it has installed the dependencies of this checkout. Nothing is packed then, and `npm start`
 # and `npm test` build for themselves.

@@ -1,5 +1,6 @@
 /** Runs a stage of the test suite on the current build. It goes on after a failure and ends with a summary. */
 
+import '../src/main/launch/node-version.ts'
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'

@@ -7,6 +7,7 @@
  *     await store.close()
  */
 
+import './launch/node-version.ts'
 import { createArchives } from '../replication/archive/admin/archives.ts'
 import type { Archives } from '../replication/archive/admin/types.ts'
 import type { TakeoverOptions, TakeoverReport } from '../replication/takeover/types.ts'

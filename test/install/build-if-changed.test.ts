@@ -7,9 +7,9 @@ import { join, resolve } from 'node:path'
 import { expect } from 'chai'
 
 const checkout = `
-mkdir -p src/web src/wire/gen proto tools node_modules dist/src/main dist/bundle path
+mkdir -p src/main/launch src/web src/wire/gen proto tools node_modules dist/src/main dist/bundle path
 touch src/a.ts src/b.ts src/web/bundle.sh src/wire/gen/holdfast.js src/wire/gen/holdfast.d.ts dist/src/main/cli.js
-touch package.json package-lock.json tsconfig.json node_modules/.package-lock.json
+touch src/main/launch/node-version.ts package.json package-lock.json tsconfig.json node_modules/.package-lock.json
 echo 'touch src/wire/gen/holdfast.js' >path/npm
 echo 'echo built; touch dist/.tsbuildinfo; eval "$DURING"' >path/tsc
 echo 'touch dist/bundle/launch.cjs' >path/node

@@ -1,6 +1,8 @@
 /** How Node.js gets into a release. test/long/package builds and installs whole packages. */
 
-import { readFileSync } from 'node:fs'
+import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { existsSync, readFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { put } from '../../tools/package/files.ts'
 import { copyRuntime, relocated } from '../../tools/package/runtime.ts'
@@ -28,5 +30,32 @@ describe('the parts of a package', () => {
     expect(releaseVersion('1.2.3+1')).to.equal('1.2.3+1')
     for (const text of ['', '../1.2.3', '1.2.3 x', '1.2.3\n'])
       expect(() => releaseVersion(text)).to.throw('not a version')
+  })
+
+  it('unpacks a download only if it has the pinned checksum, and fetches it once', () => {
+    put(at('package/file'), 'content')
+    execFileSync('tar', ['-czf', 'a.tgz', 'package'], { cwd: at() })
+    put(at('bin/npm'), '#!/bin/sh\nuntil [ "$1" = --pack-destination ]; do shift; done; cp a.tgz "$2"', 0o755)
+    const fetch = (content: string | Buffer): SpawnSyncReturns<string> => {
+      const integrity = `sha512-${createHash('sha512').update(content).digest('base64')}`
+      const options = { cwd: at(), env: { PATH: `${at('bin')}:/usr/bin:/bin` }, encoding: 'utf8' } as const
+      return spawnSync('sh', [`${process.cwd()}/tools/package/fetch.sh`, 'a@1', integrity, 'a'], options)
+    }
+    expect(fetch('other').stderr).to.include('a@1 has the wrong checksum')
+    expect(existsSync(at('a'))).to.equal(false)
+    expect(fetch(readFileSync(at('a.tgz')))).to.include({ status: 0 })
+    expect(readFileSync(at('a/file'), 'utf8')).to.equal('content')
+    put(at('bin/npm'), '#!/bin/sh\nexit 1', 0o755)
+    expect(fetch(readFileSync(at('a.tgz')))).to.include({ status: 0 })
+    expect(fetch('other').stderr).to.include('npm cannot download a@1')
+  })
+
+  it('refuses a wrong option of the build script before its first step', () => {
+    const refusals = { '--arch=mips': 'must be amd64 or arm64', '--out': 'needs a value', '--fast': 'unknown argument' }
+    for (const [option, message] of Object.entries(refusals)) {
+      const { status, stderr } = spawnSync('tools/build-package.sh', [option], { encoding: 'utf8' })
+      expect(status).to.equal(2)
+      expect(stderr).to.include(message).and.not.include('[1/5]')
+    }
   })
 })

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
+import { cpus } from './architecture.ts'
 import { checksums, filesBelow, linkTree, put, template } from './files.ts'
 import { type Release, sizeKiB } from './tree.ts'
 
@@ -40,10 +41,10 @@ function neededGlibc(tree: string): string {
   return `2.${Math.max(...minors.map(([, minor]) => Number(minor)))}`
 }
 
-function control(release: Release, root: string, architecture: string, maintainer: string): string {
+function control(release: Release, root: string, maintainer: string): string {
   return `Package: holdfast
 Version: ${release.version}
-Architecture: ${architecture}
+Architecture: ${release.architecture}
 Maintainer: ${maintainer}
 Installed-Size: ${sizeKiB(root)}
 Depends: libc6 (>= ${neededGlibc(release.tree)}), libgcc-s1, libstdc++6, iproute2, passwd
@@ -72,8 +73,7 @@ function changelog(version: string, maintainer: string): string {
 
 /** Returns the file's path. The file appears only when it is complete. */
 export function packDeb(release: Release, { out, compression, maintainer = noMaintainer }: Packing): string {
-  const { tree, version } = release
-  const architecture = execFileSync('dpkg', ['--print-architecture'], { encoding: 'utf8' }).trim()
+  const { tree, version, architecture } = release
   const root = `${tree}-deb`
   linkTree(tree, root + payload)
   for (const unit of release.units) {
@@ -84,7 +84,7 @@ export function packDeb(release: Release, { out, compression, maintainer = noMai
   put(`${root}/usr/share/doc/holdfast/changelog.gz`, gzipSync(changelog(version, maintainer), { level: 9 }))
   put(`${root}/usr/share/lintian/overrides/holdfast`, template('lintian-overrides'))
   put(`${root}/DEBIAN/md5sums`, checksums(root, filesBelow(root), 'md5'))
-  put(`${root}/DEBIAN/control`, control(release, root, architecture, maintainer))
+  put(`${root}/DEBIAN/control`, control(release, root, maintainer))
   for (const [name, cases] of Object.entries(maintainerScripts)) {
     put(`${root}/DEBIAN/${name}`, `${release.lifecycle}case $1 in\n${cases}\nesac\n`, 0o755)
   }
@@ -95,9 +95,9 @@ export function packDeb(release: Release, { out, compression, maintainer = noMai
 }
 
 /** Like `packDeb`. */
-export function packTarball({ tree, version }: Release, { out, compression }: Packing): string {
+export function packTarball({ tree, version, architecture }: Release, { out, compression }: Packing): string {
   const { tar, suffix } = compressions[compression]
-  const name = `holdfast-${version}-linux-${process.arch}`
+  const name = `holdfast-${version}-linux-${cpus[architecture]}`
   const entries = ['--sort=name', '--owner=0', '--group=0', '--numeric-owner', `--transform=s,^\\.,${name},`]
   execFileSync('tar', ['-c', ...tar, ...entries, '-f', `${tree}.part`, '-C', tree, '.'])
   const file = join(out, `${name}.${suffix}`)

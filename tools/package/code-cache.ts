@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { type Architecture, commandOn, ownArchitecture } from './architecture.ts'
 
 const servers = ['server', 'meta', 'storage', 's3', 'gatewayWorker']
 const commands = [
@@ -26,12 +27,15 @@ const commands = [
   'rm warm/a',
 ]
 const patienceMs = 180_000
+const emulatedPatienceMs = 1_200_000
 
-async function runPrograms(tree: string, home: string): Promise<void> {
-  const holdfast = join(tree, 'bin/holdfast')
-  const options = { cwd: home, env: { PATH: '/usr/bin:/bin', HOME: home }, timeout: patienceMs }
+async function runPrograms(tree: string, home: string, architecture: Architecture): Promise<void> {
+  const holdfast = (words: string): [string, string[]] =>
+    commandOn(architecture, join(tree, 'bin/holdfast'), words.split(' '))
+  const timeout = architecture === ownArchitecture() ? patienceMs : emulatedPatienceMs
+  const options = { cwd: home, env: { PATH: '/usr/bin:/bin', HOME: home }, timeout }
   const flags = `--init --json --machine builder --listen 127.0.0.1 --port ${randomInt(2000, 6000)} --gateway-workers 2`
-  const server = spawn(holdfast, ['server', ...flags.split(' ')], options)
+  const server = spawn(...holdfast(`server ${flags}`), options)
   const ended = once(server, 'close')
   let log = ''
   let isReady = false
@@ -45,7 +49,7 @@ async function runPrograms(tree: string, home: string): Promise<void> {
   }
   try {
     await until(() => isReady, 'start')
-    for (const command of commands) await promisify(execFile)(holdfast, command.split(' '), options)
+    for (const command of commands) await promisify(execFile)(...holdfast(command), options)
     for (const name of servers) {
       await until(() => existsSync(join(tree, `dist/bundle/${name}.flags.cache`)), `save the code cache of ${name}`)
     }
@@ -55,13 +59,17 @@ async function runPrograms(tree: string, home: string): Promise<void> {
   }
 }
 
-export async function warmCodeCache(tree: string, attempts = 3): Promise<void> {
+export async function warmCodeCache(
+  tree: string,
+  architecture: Architecture = ownArchitecture(),
+  attempts = 3,
+): Promise<void> {
   const home = mkdtempSync(join(tmpdir(), 'holdfast-warm-'))
   try {
-    await runPrograms(tree, home)
+    await runPrograms(tree, home, architecture)
   } catch (error) {
     if (attempts === 1 || !/is taken|EADDRINUSE/.test(String(error))) throw error
-    await warmCodeCache(tree, attempts - 1)
+    await warmCodeCache(tree, architecture, attempts - 1)
   } finally {
     rmSync(home, { recursive: true, force: true })
   }

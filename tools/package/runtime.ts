@@ -3,14 +3,18 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { type Architecture, commandOn, cpus, ownArchitecture } from './architecture.ts'
 import { filesBelow, put } from './files.ts'
 
 /** Those of glibc and GCC, which every supported system has. */
 const systemLibrary = /^lib(c|m|dl|rt|pthread|stdc\+\+|gcc_s)\.so/
 
 /** The libraries that `directory`/bin/node loads from `directory`/lib. Throws if it needs any other uncommon one. */
-function ownLibraries(directory: string): string[] {
-  const listed = execFileSync('ldd', [join(directory, 'bin/node')], { encoding: 'utf8', env: {} })
+function ownLibraries(directory: string, architecture: Architecture): string[] {
+  // This is how ldd asks the loader. Under qemu, the variable must reach only the emulated program.
+  const trace = `${architecture === ownArchitecture() ? '' : 'QEMU_SET_ENV='}LD_TRACE_LOADED_OBJECTS=1`
+  const command = commandOn(architecture, '/usr/bin/env', [trace, join(directory, 'bin/node')])
+  const listed = execFileSync(...command, { encoding: 'utf8', env: {} })
   return [...listed.matchAll(/^\s*(lib\S+) => (.+?)(?: \(0x\w+\))?$/gm)].flatMap(([, name = '', path = '']) => {
     if (dirname(resolve(path)) === join(directory, 'lib')) return [name]
     if (systemLibrary.test(name)) return []
@@ -73,23 +77,31 @@ function licences(directory: string, files: readonly string[]): string {
     .join('\n\n')
 }
 
-function evaluate(directory: string, expression: string): string {
-  return execFileSync(join(directory, 'bin/node'), ['-p', expression], { encoding: 'utf8', env: {} }).trim()
+function evaluate(directory: string, architecture: Architecture, expression: string): string {
+  const command = commandOn(architecture, join(directory, 'bin/node'), ['-p', expression])
+  try {
+    return execFileSync(...command, { encoding: 'utf8', env: {}, stdio: ['ignore', 'pipe', 'inherit'] }).trim()
+  } catch {
+    throw new Error(`${directory}/bin/node does not run here as a program for ${architecture}`)
+  }
 }
 
 /** Returns the licences of what it copied. */
-export function copyRuntime(named: string, target: string): string {
+export function copyRuntime(named: string, target: string, architecture: Architecture = ownArchitecture()): string {
   if (!existsSync(join(named, 'bin/node'))) throw new Error(`${named} has no bin/node`)
   const directory = realpathSync(named)
-  const version = evaluate(directory, 'process.version')
+  const version = evaluate(directory, architecture, 'process.version')
   if (!version.startsWith('v24.')) throw new Error(`${named} has Node.js ${version}, and the package needs 24`)
-  const libraries = ownLibraries(directory).map((name) => `lib/${name}`)
+  const cpu = evaluate(directory, architecture, 'process.arch')
+  if (cpu !== cpus[architecture])
+    throw new Error(`${named} has Node.js for ${cpu}, and the package is for ${architecture}`)
+  const libraries = ownLibraries(directory, architecture).map((name) => `lib/${name}`)
   put(join(target, 'bin/node'), readFileSync(join(directory, 'bin/node')), 0o755)
   for (const file of libraries) put(join(target, file), relocated(readFileSync(join(directory, file))))
-  if (ownLibraries(realpathSync(target)).length !== libraries.length) {
+  if (ownLibraries(realpathSync(target), architecture).length !== libraries.length) {
     throw new Error(`a copy of this Node.js still loads libraries from ${named}`)
   }
-  if (evaluate(target, 'tls.getCACertificates().length') === '0') {
+  if (evaluate(target, architecture, 'tls.getCACertificates().length') === '0') {
     throw new Error('this Node.js has no root certificates of its own: use a build from nodejs.org or conda-forge')
   }
   return licences(directory, ['bin/node', ...libraries])

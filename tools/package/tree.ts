@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
+import { type Architecture, ownArchitecture } from './architecture.ts'
 import { copyDependencies } from './dependencies.ts'
 import { checkout, checksums, digest, filesBelow, put, template } from './files.ts'
 import { copyRuntime } from './runtime.ts'
@@ -10,6 +11,7 @@ import { copyRuntime } from './runtime.ts'
 export interface Release {
   readonly tree: string
   readonly version: string
+  readonly architecture: Architecture
   /** The units that an installation gives to systemd, with the server's first. */
   readonly units: readonly string[]
   /** The start of each script that installs or removes this release. */
@@ -43,8 +45,8 @@ export NODE_USE_SYSTEM_CA="\${NODE_USE_SYSTEM_CA-1}"
 `
 
 /** Fills the new directory `tree` from the built checkout, and from the Node.js in `nodeDirectory`. */
-export function assemble(tree: string, nodeDirectory: string): void {
-  const licences = [copyRuntime(nodeDirectory, join(tree, 'node')), copyDependencies(tree)]
+export function assemble(tree: string, nodeDirectory: string, architecture: Architecture = ownArchitecture()): void {
+  const licences = [copyRuntime(nodeDirectory, join(tree, 'node'), architecture), copyDependencies(tree, architecture)]
   for (const file of programFiles()) {
     const content = readFileSync(join(checkout, file))
     const isScript = !file.endsWith('.js') && content.toString('latin1', 0, 2) === '#!'
@@ -73,7 +75,7 @@ export function releaseVersion(chosen?: string): string {
 }
 
 /** Gives an assembled tree its version, its checksums and its install script. */
-export function finish(tree: string, version: string): Release {
+export function finish(tree: string, version: string, architecture: Architecture = ownArchitecture()): Release {
   const manifest = JSON.parse(readFileSync(join(tree, 'package.json'), 'utf8')) as object
   put(join(tree, 'package.json'), `${JSON.stringify({ ...manifest, version }, undefined, 2)}\n`)
   // Code caches differ between two builds of the same code, and have checksums of their own.
@@ -97,5 +99,5 @@ commands='${commands.join(' ')}'
 ${template('lifecycle.sh')}
 `
   put(join(tree, 'install'), lifecycle + template('install.sh'), 0o755)
-  return { tree, version, units, lifecycle }
+  return { tree, version, architecture, units, lifecycle }
 }

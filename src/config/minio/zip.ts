@@ -1,9 +1,11 @@
 /** Unpacks some files of a zip archive in bounded memory. */
 
 import { createRequire } from 'node:module'
-import { crc32 } from 'node:zlib'
 import type * as Fflate from 'fflate'
 import { isStoreError, StoreError } from '../../model/errors.ts'
+
+// An old Node.js would reject an import of this name before the SDK can say which version it needs.
+const { crc32 } = process.getBuiltinModule('node:zlib')
 
 const entriesMax = 256
 const unpackedMiBMax = 64

@@ -1,8 +1,11 @@
 /** The Crypto port over node:crypto. */
 
-import { createCipheriv, createDecipheriv, createHash, createHmac, hash, hkdfSync, timingSafeEqual } from 'node:crypto'
+import { createCipheriv, createDecipheriv, createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import { discard } from '../../wire/byte-pool.ts'
+
+// An old Node.js would reject an import of `hash` before the SDK can say which version it needs.
+const { hash } = process.getBuiltinModule('node:crypto')
 
 const tagBytes = 16
 const blockBytes = 64

@@ -3,9 +3,11 @@
  * key usage, name constraints, path length and weak signatures.
  */
 
-import { duplexPair } from 'node:stream'
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import type { TlsMaterial } from './types.ts'
+
+// An old Node.js would reject an import of this name before the SDK can say which version it needs.
+const { duplexPair } = process.getBuiltinModule('node:stream')
 
 function rejection(socket: TLSSocket): string | undefined {
   return socket.authorized ? undefined : String(socket.authorizationError)

@@ -71,7 +71,10 @@ run_step() {
   [[ $1 == fixture || $1 == checksums || -d node_modules ]] || npm ci
   case $1 in
   packages)
-    SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) npm run -s package -- --node "${nodes[24]}" --out "$out"
+    # Both get the pinned Node.js, as in a user's build.
+    for architecture in amd64 arm64; do
+      SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) npm run -s package -- --arch "$architecture" --out "$out"
+    done
     npm pack --pack-destination "$out"
     ;;
   fixture) sh tools/pack-release.sh "$commit" "$out/holdfast-$version.tar.br" ;;

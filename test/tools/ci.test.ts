@@ -7,7 +7,7 @@ import { filesOf } from '../../tools/suite/part.ts'
 import { findTestFiles, stages } from '../../tools/suite/parts.ts'
 
 /** Part of every Debian system, or needed by the script itself. */
-const present = ['mkfifo', 'python3', 'setpriv']
+const present = ['dpkg-deb', 'mkfifo', 'python3', 'setpriv']
 
 /** The programs that the script demands for the gate, and for one further part. Nothing is installed. */
 function expectedFor(part?: string): string[] {

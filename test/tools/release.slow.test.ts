@@ -56,6 +56,7 @@ describe('the release script', () => {
     expect(first.status, first.stderr).to.equal(1)
     expect(first.calls.match(/^v\d+(?=.*test:full)/gm)).to.deep.equal(['v20', 'v22', 'v24'])
     expect(first.calls).to.include('test:long:all -- long/a long/b long/c\n')
+    expect(first.calls.match(/(?<=package -- --arch )\w+/g)).to.deep.equal(['amd64', 'arm64'])
     expect(first.stdout).to.include('long: failed').and.include('soak: passed')
     expect(shell('cd .build/releases/*; sha256sum -c SHA256SUMS').match(/: OK/g)).to.have.length(2)
 

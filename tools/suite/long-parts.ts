@@ -74,7 +74,9 @@ const shardCounts: Readonly<Record<string, number>> = {
 
 /** Long tests that load the whole machine, or that look at its temporary directory. */
 const alone = [
+  'arm64',
   'backup',
+  'bare-debian',
   'compose',
   'compose-secure',
   'disk-full',

@@ -11,7 +11,13 @@ import { TurnEnd } from '../../base/async/turn-end.ts'
 import { batchRevision, checkBatchRevision, startFiles } from '../../core/meta/batch/execute.ts'
 import type { ClusterAction } from '../../model/access/actions.ts'
 import { userNotFound } from '../../model/access/rules.ts'
-import { batchCallNames, batchCallsMax, batchVersion } from '../../model/apply/batch.ts'
+import {
+  batchCallNames,
+  batchCallsMax,
+  batchVersion,
+  clusterCallNames,
+  clusterCallsVersion,
+} from '../../model/apply/batch.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { parseBucketChange } from '../../model/objects/check-settings.ts'
 import type { AuditEntry, AuditLog } from '../../ports/security/node-security.ts'
@@ -29,6 +35,7 @@ import { proposeTo, requireLeader } from '../rpc/propose.ts'
 import { boundedCount } from '../rpc/requests.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { hashOfSecret } from '../state/secrets.ts'
+import { warningsOfLoss } from '../undo/calls.ts'
 import { Draft } from './draft.ts'
 import { expiryOfDraft } from './expiry.ts'
 
@@ -124,7 +131,7 @@ async function runBatch(
     }
     caller.check()
     try {
-      const reply = await runCall(handlers, guard, call as holdfast.v1.MetaRequest, draft.machine.points, caller)
+      const reply = await runCall(handlers, guard, call as holdfast.v1.MetaRequest, draft.machine, caller)
       for (const message of reply.warnings ?? []) warnings.push({ at, message })
     } catch (error) {
       const { code, message, retryable } = asStoreError(error, 'check a change')
@@ -164,16 +171,20 @@ function runCall(
   handlers: MetaCalls,
   guard: ConnectionGuard | undefined,
   call: holdfast.v1.MetaRequest,
-  points: MetaPoints,
+  machine: HandlerDeps['machine'],
   caller: Caller,
 ): Promise<Answer> {
+  const { points } = machine
   const { body, configureBucket: changed, createConfiguredBucket: created } = call
   const name = batchCallNames.find((known) => known === body)
   if (name === undefined) throw new StoreError('INVALID_ARGUMENT', `a batch cannot hold ${body ?? 'an unknown call'}`)
+  if (clusterCallNames.some((one) => one === name)) requireVersion(clusterCallsVersion, machine.cluster()?.version)
   if (changed) changed.change = withGrantees(changed.change ?? '', points, caller)
   if (created) created.config = withGrantees(created.config ?? '', points, caller)
-  const run = (request: unknown): Promise<Answer> =>
-    (handlers[name] as Handler<unknown, Answer>)(request, undefined, caller)
+  const run = async (request: unknown): Promise<Answer> => {
+    const reply = await (handlers[name] as Handler<unknown, object>)(request, undefined, caller)
+    return name === 'setUndo' ? { warnings: warningsOfLoss(reply) } : reply
+  }
   if (guard === undefined) return run(call[name])
   const rule = callRules[name] as CallRule<unknown, Answer>
   return guard.run({ method: metaCalls[name], rule, request: call[name], ticket: undefined, caller, trace: 0 }, run)

@@ -1,9 +1,12 @@
 /** The admin calls of undo. */
 
-import { entryAt, expiryMs, queueOf, settingOf } from '../../core/meta/undo/read.ts'
+import { entryAt, expiryMs, queueOf, settingOf, undoOf } from '../../core/meta/undo/read.ts'
+import { showBytes } from '../../model/disks/space.ts'
+import { StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
 import { checkUndoPeriod, undoVersion } from '../../model/objects/undo.ts'
 import { safeCounter } from '../../wire/checks.ts'
+import type { holdfast } from '../../wire/messages.ts'
 import type { Leadership } from '../control/leadership.ts'
 import type { LeaderContext } from '../control/runtime/leader-context.ts'
 import { bytesFrom } from '../control/undo/kept-bytes.ts'
@@ -39,6 +42,15 @@ function beyond(context: LeaderContext, bucket: number, periodMs: number): { obj
   return { objects: Math.min(queue.objects, low - queue.first), bytes: Math.min(queue.bytes, bytes) }
 }
 
+/** For a batch, which has no reply for each call. Throws CONDITION_FAILED if the loss was not confirmed. */
+export function warningsOfLoss({ applied, objects, bytes }: holdfast.v1.SetUndoReply.$Properties): string[] {
+  if (!objects) return []
+  const versions = `${objects} ${objects === 1 ? 'version' : 'versions'} (${showBytes(bytes ?? 0)})`
+  const loss = `this permanently gives up ${versions} that undo keeps`
+  if (applied === true) return [loss]
+  throw new StoreError('CONDITION_FAILED', `${loss}: give --yes to "holdfast apply"`)
+}
+
 export function createUndoCalls(deps: HandlerDeps, reads: Reads): Pick<MetaCalls, 'getUndo' | 'setUndo' | 'erase'> {
   const leader = async (bucket: string, caller: Caller): Promise<Leadership> => {
     if (bucket !== '') checkBucketName(bucket)
@@ -59,11 +71,14 @@ export function createUndoCalls(deps: HandlerDeps, reads: Reads): Pick<MetaCalls
       checkUndoPeriod(periodMs ?? 0)
       if (useDefault) checkBucketName(bucket)
       const { context, undo } = await leader(bucket, caller)
-      if (bucket !== '') await suggestBucket(context.queries, [request])
-      const next = settingOf(context.points.defaults(), bucket, { periodMs, sinceMs: 0 }).periodMs
+      // In a batch, only these show its earlier calls.
+      const { points } = deps.machine
+      if (bucket !== '' && points.bucket(bucket) === undefined) await suggestBucket(context.queries, [request])
+      const next = settingOf(points.defaults(), bucket, { periodMs, sinceMs: 0 }).periodMs
       const givenUp = { objects: 0, bytes: 0 }
       for (const one of await bucketReaches(context, undo.queues, bucket)) {
-        if (next >= one.periodMs || (bucket === '' ? !one.isDefault : one.removedMs !== 0)) continue
+        const isAffected = bucket === '' ? undoOf(points.records, one.name, one.number).isDefault : one.removedMs === 0
+        if (next >= one.periodMs || !isAffected) continue
         const { objects, bytes } = beyond(context, one.number, next)
         givenUp.objects += objects
         givenUp.bytes += bytes

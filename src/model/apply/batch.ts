@@ -8,6 +8,19 @@ export const batchCallsMax = 4096
 /** How many files of `server --apply` the cluster remembers. */
 export const startFilesMax = 1024
 
+/** An older member would give two new jobs of one entry the same number. */
+export const clusterCallsVersion = 6
+
+/** The calls for the address, the defaults, undo and archives. A batch holds them from `clusterCallsVersion` on. */
+export const clusterCallNames = [
+  'setEndpoint',
+  'setDefaults',
+  'setUndo',
+  'createJob',
+  'changeJob',
+  'removeJob',
+] as const
+
 /** Their handlers read the state through `points` and act only by proposing, so they can run on a draft. */
 export const batchCallNames = [
   'createConfiguredBucket',
@@ -33,5 +46,6 @@ export const batchCallNames = [
   'deleteRole',
   'putAlertTarget',
   'removeAlertTarget',
+  ...clusterCallNames,
 ] as const
 export type BatchCallName = (typeof batchCallNames)[number]

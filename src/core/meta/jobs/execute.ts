@@ -1,8 +1,8 @@
 /**
  * The commands for jobs. The leader has checked their fields (model/replication/check-jobs.ts).
  *
- * Invariants: job numbers and generations are Raft indexes, so they also rise across a recovery. A job has at most one
- * valid generation. Another holder gets the job only after a release, a recovery or the lease's end in committed time.
+ * Invariants: job numbers and generations come from Raft indexes, so they also rise across a recovery. A job has at most
+ * one valid generation. Another holder gets the job only after a release, a recovery or the lease's end in committed time.
  */
 
 import { unreachable } from '../../../base/assert.ts'
@@ -87,7 +87,9 @@ function createJob(
   }
   if (bucket !== '') mustBucket(tx, bucket)
   dependOnMasterKey(tx, secret)
-  const { index: number, nowMs } = tx
+  const { nowMs } = tx
+  // The jobs of one batch share an index.
+  const number = Math.max(tx.index, (table.jobs.at(-1)?.number ?? 0) + 1)
   const set = table.nextNoteSet
   const settings = { of, name, bucket, target, createdMs: nowMs, spec, paused: false, revision: 1, secret }
   const notes = { parked: emptyNoteSet(set), conflict: emptyNoteSet(set + 1), stranded: emptyNoteSet(set + 2) }

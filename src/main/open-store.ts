@@ -57,6 +57,12 @@ function renewingKey(
   })
 }
 
+/** Loaded on demand, because most programs never need the S3 client. */
+const archiveChecks: ClientOptions['archiveChecks'] = async (store) => {
+  const { createArchiveChecks } = await import('../replication/archive/admin/apply-checks.ts')
+  return createArchiveChecks(store, (await import('./replicator/s3-env.ts')).s3Env())
+}
+
 /** Uses exactly the settings of `connection`: no variable, profile or directory adds to them. */
 export async function openStore(
   connection: Connection,
@@ -89,5 +95,6 @@ export async function openStore(
     chunkBytes,
     wan,
     members,
+    archiveChecks,
   })
 }

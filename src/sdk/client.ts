@@ -49,6 +49,7 @@ import { Placements } from './write/placements.ts'
 import { PutLimiter } from './write/put-limiter.ts'
 import { Scope, sleep, within } from './call/scope.ts'
 import { Traces } from './call/trace.ts'
+import type { ArchiveChecks } from './apply/archive-checks.ts'
 import type { Store } from './api/types.ts'
 import type { BusyLink } from './write/replicas/busy-link.ts'
 import type { RelayDeps } from './wan/relay.ts'
@@ -116,14 +117,24 @@ export interface ClientOptions {
   readonly reports?: 'downloads' | 'gateway' | undefined
   /** Set by a service, whose background tasks the client then reports to the leader. */
   readonly process?: (() => ProcessName) | undefined
+  /** Loads the checks that `apply` makes of archives. Without them, it changes none. */
+  readonly archiveChecks?: ((store: Store) => Promise<ArchiveChecks>) | undefined
   /** Decides for each chunk whether it is relayed. Only the simulator sets it. */
   readonly isLinkFull?: (() => boolean) | undefined
 }
 
 /** Few programs make these calls, so their code is loaded on first use. */
-function batchCalls(env: Env, meta: MetaCaller, store: () => Store): Pick<Store, 'apply' | 'importUsers'> {
+function batchCalls(
+  env: Env,
+  meta: MetaCaller,
+  store: () => Store,
+  { archiveChecks }: ClientOptions,
+): Pick<Store, 'apply' | 'importUsers'> {
+  const archives = (): Promise<ArchiveChecks> =>
+    archiveChecks?.(store()) ?? Promise.reject(new StoreError('USAGE', 'this client cannot test an archive'))
   return {
-    apply: async (file, given) => (await import('./apply/apply.ts')).applyFile(env, meta, store(), file, given),
+    apply: async (file, given) =>
+      (await import('./apply/apply.ts')).applyFile(env, meta, store(), archives, file, given),
     importUsers: async (archive, given) =>
       (await import('./import-users/import-users.ts')).importUsers(env, meta, store().access, archive, given),
   }
@@ -217,7 +228,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     commit: objects.commit.bind(objects),
     contentTag: (body, limited = {}) =>
       within(env.clock, limited, 'read the content', (signal) => contentTag(upload, body, signal)),
-    ...batchCalls(env, meta, () => store),
+    ...batchCalls(env, meta, () => store, options),
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
     rewind: new Rewinder(upload, () => store),

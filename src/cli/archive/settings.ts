@@ -1,7 +1,7 @@
 /** Reads and shows the settings of an archive. */
 
 import { parseBytes } from '../../config/units.ts'
-import type { KeepRule } from '../../model/archive/points.ts'
+import { keepPeriods, type KeepRule } from '../../model/archive/points.ts'
 import { type ArchiveSettings, rehearsalBytesDefault } from '../../model/archive/spec.ts'
 import { rehearsalTraffic } from '../../model/archive/traffic.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -15,17 +15,10 @@ export type SettingFlags = Readonly<
 >
 
 const dayMs = 86_400_000
-const periods = new Map([
-  ['', 0],
-  ['hourly:', dayMs / 24],
-  ['daily:', dayMs],
-  ['weekly:', 7 * dayMs],
-  ['monthly:', 30 * dayMs],
-])
 
 function parseKeep(rule: string): KeepRule {
   const at = rule.indexOf(':') + 1
-  const periodMs = periods.get(rule.slice(0, at).trim())
+  const periodMs = keepPeriods.get(rule.slice(0, at).trim())
   if (periodMs !== undefined) return { periodMs, forMs: parseTime(rule.slice(at), '--keep', 36_500 * dayMs) }
   throw new StoreError('USAGE', `--keep ${quote(rule)} has an unknown period: use hourly, daily, weekly or monthly`)
 }
@@ -66,7 +59,7 @@ export function parseSettings({
 }
 
 function showKeep({ periodMs, forMs }: KeepRule): string {
-  const [period = `each ${showSpan(periodMs)}:`] = [...periods].find(([, ms]) => ms === periodMs) ?? []
+  const [period = `each ${showSpan(periodMs)}:`] = [...keepPeriods].find(([, ms]) => ms === periodMs) ?? []
   return period + showSpan(forMs)
 }
 

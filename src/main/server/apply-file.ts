@@ -2,11 +2,13 @@
  * The file of `holdfast server --apply`.
  *
  * Invariants: a faulty file never keeps a machine of a cluster from starting. The cluster gets each content once, so
- * neither a restart nor a new machine revives a revoked key or a lifecycle rule that was removed.
+ * neither a restart nor a new machine revives a revoked key or a lifecycle rule that was removed. The address and the
+ * archives follow the rest of the file, and never hold it back.
  */
 
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Backoff } from '../../base/backoff.ts'
 import { plural, showName } from '../../cli/format.ts'
 import { readApplyFile } from '../../config/apply/file.ts'
 import type { Environment } from '../../config/environment.ts'
@@ -17,6 +19,10 @@ import type { Store } from '../../sdk/api/types.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 
 const retryMs = 2000
+const lateBackoff = { firstMs: retryMs, maxMs: 60_000 }
+
+/** These need a running machine. An archive also needs its store, and a master key that was exported. */
+const lateSections = ['address', 'archives']
 
 export interface StartFile {
   readonly path: string
@@ -57,19 +63,32 @@ async function applyAndClose(store: Store, file: ApplyFile, options: ApplyOption
   }
 }
 
-/** Tries until the cluster has accepted or refused the file. Never rejects. */
+interface Context {
+  readonly state: SavedState
+  readonly say: (line: string) => void
+}
+
+function withSections(file: ApplyFile, isWanted: (section: string) => boolean): ApplyFile {
+  return {
+    ...file,
+    content: Object.fromEntries(Object.entries(file.content as object).filter(([name]) => isWanted(name))),
+  }
+}
+
+/** Tries until the cluster has accepted or refused the file without its late sections. Never rejects. */
 export async function applyStartFile(
   { path, file, digest }: StartFile,
   open: () => Promise<Store>,
-  { state, say }: { readonly state: SavedState; readonly say: (line: string) => void },
+  { state, say }: Context,
   signal: AbortSignal,
 ): Promise<void> {
+  const early = withSections(file, (section) => !lateSections.includes(section))
   const once = { digest, previous: state.current.applied }
   const skip = `--apply: ${path} is skipped, because the cluster has had it before: "holdfast apply" enforces it`
   if (once.previous === digest) return say(skip)
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     try {
-      const { changes, warnings, skipped } = await applyAndClose(await open(), file, { signal, once })
+      const { changes, warnings, skipped } = await applyAndClose(await open(), early, { signal, once })
       for (const warning of warnings) say(`warning: ${showName(warning)}`)
       say(skipped ? skip : `--apply: ${path}: applied ${plural(changes.length, 'change')}`)
       return await state.update({ applied: digest })
@@ -81,4 +100,52 @@ export async function applyStartFile(
       await sleep(retryMs, undefined, { signal }).catch(() => undefined)
     }
   }
+}
+
+async function applySection(
+  section: string,
+  { path, file, digest }: StartFile,
+  open: () => Promise<Store>,
+  { say, previous }: Pick<Context, 'say'> & { readonly previous: string | undefined },
+  signal: AbortSignal,
+): Promise<void> {
+  const part = withSections(file, (name) => name === section)
+  const digestOf = (whole: string): string =>
+    createHash('sha256')
+      .update(whole + section)
+      .digest('hex')
+      .slice(0, 32)
+  const once = { digest: digestOf(digest), previous: previous && digestOf(previous) }
+  const backoff = new Backoff(lateBackoff)
+  for (let said = ''; !signal.aborted; ) {
+    try {
+      const { changes, warnings, skipped } = await applyAndClose(await open(), part, { signal, once })
+      for (const warning of warnings) say(`warning: ${showName(warning)}`)
+      if (!skipped) say(`--apply: ${path}: applied ${plural(changes.length, 'change')} of the ${section}`)
+      return
+    } catch (error) {
+      if (signal.aborted) return
+      const { message } = asStoreError(error, 'apply the file')
+      if (message !== said)
+        say(`warning: --apply cannot set the ${section} yet, and keeps trying: ${showName(message)}`)
+      said = message
+      await sleep(backoff.next(Math.random()), undefined, { signal }).catch(() => undefined)
+    }
+  }
+}
+
+/**
+ * Applies the address and the archives, if the cluster has the rest of the file. It also repeats a refusal, because an
+ * operator may remove the cause while nobody restarts the server. `previous` is the machine's file before this start.
+ * Never rejects.
+ */
+export async function applyLateSections(
+  startFile: StartFile,
+  open: () => Promise<Store>,
+  { state, say, previous }: Context & { readonly previous: string | undefined },
+  signal: AbortSignal,
+): Promise<void> {
+  if (state.current.applied !== startFile.digest) return
+  const sections = lateSections.filter((section) => Object.hasOwn(startFile.file.content as object, section))
+  await Promise.all(sections.map((section) => applySection(section, startFile, open, { say, previous }, signal)))
 }

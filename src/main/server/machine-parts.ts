@@ -27,7 +27,7 @@ import { followJobs } from '../supervisor/jobs.ts'
 import { type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
 import { firewallWarning } from './checks/firewall.ts'
 import { localHost, ownAddresses } from './addresses.ts'
-import { applyStartFile, type StartFile } from './apply-file.ts'
+import { applyLateSections, applyStartFile, type StartFile } from './apply-file.ts'
 import {
   certificateOf,
   consoleArguments,
@@ -171,12 +171,16 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
   const { settings, addresses } = layout
   const members = (): string[] => memberAddresses(enrollment.assignment)
   const address = addressOf(localHost(addresses.webListen), addresses.s3Port)
+  const open = (): Promise<Store> => openAsAdmin(settings.dir, members())
+  const previous = state.current.applied
   return {
     updateRootKey: (signal) => updateMinioKey(start, signal),
-    createBuckets: (signal) =>
-      createBuckets(start.presets, () => openAsAdmin(settings.dir, members()), state, say, signal),
+    createBuckets: (signal) => createBuckets(start.presets, open, state, say, signal),
     applyFile: async (signal) => {
-      if (startFile) await applyStartFile(startFile, () => openAsAdmin(settings.dir, members()), start, signal)
+      if (startFile) await applyStartFile(startFile, open, start, signal)
+    },
+    finishFile: async (signal) => {
+      if (startFile) await applyLateSections(startFile, open, { state, say, previous }, signal)
     },
     startGateway: (id) =>
       startClient(start, { id: 'gateway', kind: 'gateway', title: 'the S3 gateway', address }, (now) =>

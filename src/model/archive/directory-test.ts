@@ -12,8 +12,8 @@ export const directoryTestMs = 150_000
 export interface DirectoryTest {
   /** With an id, no other directory passes. */
   readonly place: DirectoryPlace
-  /** `read` changes nothing. */
-  readonly use: 'read' | 'write' | 'take over'
+  /** `read` changes nothing. Nor does `check`, which makes the other checks of `write`. */
+  readonly use: 'read' | 'check' | 'write' | 'take over'
   readonly sharedFilesystem?: boolean | undefined
 }
 

@@ -51,3 +51,14 @@ export interface KeepRule {
   readonly periodMs: number
   readonly forMs: number
 }
+
+const dayMs = 86_400_000
+
+/** The periods of rules, by the text that comes before their time. */
+export const keepPeriods: ReadonlyMap<string, number> = new Map([
+  ['', 0],
+  ['hourly:', dayMs / 24],
+  ['daily:', dayMs],
+  ['weekly:', 7 * dayMs],
+  ['monthly:', 30 * dayMs],
+])

@@ -16,8 +16,8 @@ export interface ProbeOptions {
   readonly writer: Writer
   /** 0: no lock. */
   readonly lockMs: number
-  /** Takes the prefix from another cluster. */
-  readonly takesOver?: boolean
+  /** `take over` takes the prefix from another cluster. `never` makes only the checks that write nothing. */
+  readonly claim?: 'if free' | 'take over' | 'never'
 }
 
 interface Probe extends ProbeOptions {
@@ -92,12 +92,14 @@ export async function probeStore(
   options: ProbeOptions,
   signal: AbortSignal,
 ): Promise<{ readonly warnings: readonly string[] }> {
-  const { bucket, prefix, writer, lockMs, takesOver = false } = options
+  const { bucket, prefix, writer, lockMs, claim } = options
+  const takesOver = claim === 'take over'
   const files = s3ArchiveFiles(connection, bucket, prefix, signal)
   const probe: Probe = { ...options, connection, reader: new S3Reader(connection), files, signal, warnings: [] }
   if (!takesOver) await checkOwner(files, writer)
   await checkLifecycle(probe)
   if (lockMs > 0) await checkLockSetting(probe)
+  if (claim === 'never') return { warnings: probe.warnings }
   await tryFile(probe)
   const nowMs = await files.nowMs()
   if (lockMs > 0) await tryLock(probe, nowMs)

@@ -2,17 +2,22 @@
 
 import { toHex } from '../../base/bytes.ts'
 import { batchCallsMax } from '../../model/apply/batch.ts'
-import { isErrorCode, isStoreError, StoreError, withOutcome } from '../../model/errors.ts'
+import { type EndpointSetting, settingOf } from '../../model/endpoint/setting.ts'
+import { asStoreError, isErrorCode, isStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { withVersionErrors } from '../admin/admin.ts'
 import { proveTarget } from '../alerts/admin.ts'
 import { within } from '../call/scope.ts'
+import { untilInEffect } from '../endpoint/admin.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { observe, type Observed, type Readers } from './observe.ts'
 import { planAccess } from './plan/access.ts'
+import { planAddress } from './plan/address.ts'
 import { planAlerts } from './plan/alerts.ts'
+import { planArchives } from './plan/archives.ts'
 import { planBucket, planQuota } from './plan/buckets.ts'
-import { Plan } from './plan/plan.ts'
+import { planDefaults, planUndo } from './plan/defaults.ts'
+import { Plan, type TestTools } from './plan/plan.ts'
 import { readWanted, type Wanted } from './read/file.ts'
 import type { ApplyFile, ApplyOptions, ApplyResult } from './types.ts'
 
@@ -21,32 +26,37 @@ const attemptsMax = 10
 /** A busy leader needs seconds to check the largest batch. */
 const batchAttemptMs = 30_000
 
-/** Users come first, because the policies and ACLs of buckets name them. */
-function planOf(wanted: Wanted, observed: Observed, commitId: string): Plan {
+/** The defaults and the users come first, because new buckets get the former, and their policies and ACLs name the latter. */
+function planOf(wanted: Wanted, observed: Observed, commitId: string, { confirm, force }: ApplyOptions): Plan {
   const plan = new Plan()
+  if (wanted.address) planAddress(plan, wanted.address, observed, force === true)
+  planDefaults(plan, wanted, observed)
   planAccess(plan, wanted, observed)
   planAlerts(plan, wanted.alerts, observed)
   for (const bucket of wanted.buckets) planBucket(plan, bucket, observed, commitId)
   planQuota(plan, plan.change('update', 'cluster', ''), { ...wanted, name: '' }, observed)
+  planUndo(plan, wanted, observed, confirm === true)
+  planArchives(plan, wanted, observed)
   plan.calls[batchCallsMax]?.field.fail(
     `the file needs ${plan.calls.length} steps, and one run takes at most ${batchCallsMax}: split it before this line`,
   )
   return plan
 }
 
+/** Resolves to the leader's warnings. */
 async function send(
   meta: MetaCaller,
   plan: Plan,
   options: { revision: number; dryRun: boolean; startFile: string },
   signal: AbortSignal,
-): Promise<void> {
+): Promise<string[]> {
   const calls = plan.calls.map(({ request }) => request)
   const { refusal, warnings } = await meta.call('batch', { calls, ...options }, { signal, attemptMs: batchAttemptMs })
   if (refusal) {
     const code = isErrorCode(refusal.code) ? refusal.code : 'INTERNAL'
     throw new StoreError(code, `${plan.calls[refusal.at]?.field.place}: ${refusal.message}`, { outcome: 'definite' })
   }
-  for (const { at, message } of warnings) plan.warnings.push(`${plan.calls[at]?.field.place}: ${message}`)
+  return warnings.map(({ at, message }) => `${plan.calls[at]?.field.place}: ${message}`)
 }
 
 /** Sends a test to each new or changed alert target, as `alert add` does. */
@@ -65,6 +75,31 @@ async function testTargets(asking: Parameters<typeof proveTarget>[0], plan: Plan
   }
 }
 
+async function runTests(plan: Plan, tools: Omit<TestTools, 'onWarning'>): Promise<void> {
+  for (const { field, run } of plan.tests) {
+    await run({ ...tools, onWarning: (message) => plan.warn(field, [message]) }).catch((error: unknown) => {
+      if (isStoreError(error) && !tools.signal.aborted) field.fail(error.message, error.code)
+      throw error
+    })
+  }
+}
+
+/** Waits as `address set` does. The file is applied by now, so a failure is only a warning. */
+async function awaitAddress(clock: Env['clock'], meta: MetaCaller, plan: Plan, signal: AbortSignal): Promise<void> {
+  for (const { field, request } of plan.calls) {
+    if (!request.setEndpoint) continue
+    const { warnings } = await untilInEffect(
+      clock,
+      meta,
+      settingOf(request.setEndpoint as EndpointSetting),
+      signal,
+    ).catch((error: unknown) => ({
+      warnings: [`it is stored, but may not be in effect yet: ${asStoreError(error, 'wait for the servers').message}`],
+    }))
+    plan.warn(field, warnings)
+  }
+}
+
 /** `known` is newest first. */
 function isApplied({ digest, previous = '' }: NonNullable<ApplyOptions['once']>, known: readonly string[]): boolean {
   const isRollback = known.slice(0, known.indexOf(digest)).includes(previous)
@@ -75,6 +110,7 @@ export function applyFile(
   { clock, entropy }: Env,
   caller: MetaCaller,
   store: Readers,
+  archives: TestTools['archives'],
   file: ApplyFile,
   options: ApplyOptions = {},
 ): Promise<ApplyResult> {
@@ -93,13 +129,18 @@ export function applyFile(
           const { changes = [], warnings = [] } = unanswered ?? {}
           return { dryRun, changes, warnings, ...(unanswered === undefined && { skipped: true }) }
         }
-        plan = planOf(wanted, await observe(store, meta, wanted, signal), toHex(entropy.bytes(16)))
+        plan = planOf(wanted, await observe(store, meta, wanted, signal), toHex(entropy.bytes(16)), options)
+        const batch = { revision, dryRun, startFile: once?.digest ?? '' }
+        // A file that the cluster refuses must leave no trace in an archive's store.
+        if (!dryRun && plan.tests.length > 0) await send(meta, plan, { ...batch, dryRun: true }, signal)
+        await runTests(plan, { meta, archives, signal, mayWrite: false })
         // At a server's start, a mail server that is down must not hold back the buckets. The servers test it later.
         if (!dryRun && once === undefined) await testTargets({ env: { entropy }, meta, signal }, plan)
-        const startFile = once?.digest ?? ''
-        if (plan.calls.length > 0 || startFile !== '') await send(meta, plan, { revision, dryRun, startFile }, signal)
+        if (!dryRun) await runTests(plan, { meta, archives, signal, mayWrite: true })
+        if (plan.calls.length > 0 || once !== undefined) plan.warnings.push(...(await send(meta, plan, batch, signal)))
         else plan = unanswered ?? plan
-        return { dryRun, changes: plan.changes, warnings: plan.warnings }
+        if (!dryRun) await awaitAddress(clock, meta, plan, signal)
+        return { dryRun, changes: plan.changes, warnings: [...new Set(plan.warnings)] }
       } catch (error) {
         if (!isStoreError(error)) throw error
         if (error.outcome === 'unknown' && !dryRun) unanswered ??= plan

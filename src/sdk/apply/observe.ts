@@ -1,16 +1,22 @@
 /** Reads the parts of the cluster that a file names, and only those, so that a caller needs no further rights. */
 
 import type { Field } from '../../model/document-field.ts'
-import { batchCallsMax } from '../../model/apply/batch.ts'
-import { type ErrorCode, isStoreError } from '../../model/errors.ts'
+import { batchCallsMax, clusterCallsVersion } from '../../model/apply/batch.ts'
+import { isDirectory } from '../../model/archive/place.ts'
+import { archiveJobName } from '../../model/archive/spec.ts'
+import { type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import type { Owner } from '../../model/objects/attributes.ts'
+import type { Job } from '../../model/replication/jobs.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { GroupEntry } from '../access/identity-types.ts'
 import type { UserEntry } from '../api/access-types.ts'
 import type { BucketDetails } from '../api/bucket-types.ts'
 import type { Store } from '../api/types.ts'
+import type { ClusterDefaults } from '../defaults/types.ts'
+import type { EndpointStatus } from '../endpoint/types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { RoleEntry } from '../roles/types.ts'
+import type { UndoList } from '../undo/types.ts'
 import type { AccessKind } from './read/access.ts'
 import type { ErasurePolicy, Quota } from './read/buckets.ts'
 import type { Wanted } from './read/file.ts'
@@ -39,19 +45,40 @@ interface ObservedAccess {
   readonly sameSecrets: ReadonlySet<string>
 }
 
-export type Observed = ObservedBuckets & ObservedAccess & { readonly alerts: ByName<holdfast.v1.AlertTargetEntry> }
+export interface StoredArchive {
+  readonly job: Job
+  /** Only of an archive in a store that the file keeps. */
+  readonly secret: string | undefined
+}
+
+interface ObservedCluster {
+  readonly endpoint: EndpointStatus | undefined
+  readonly defaults: ClusterDefaults | undefined
+  readonly undo: UndoList | undefined
+  /** All of them, if the file names one. */
+  readonly archives: ReadonlyMap<string, StoredArchive>
+}
+
+export type Observed = ObservedBuckets &
+  ObservedAccess &
+  ObservedCluster & { readonly alerts: ByName<holdfast.v1.AlertTargetEntry> }
 
 const readsAtOnce = 32
 
-/** Gives a denial the place that needs the right. */
+/** Gives an error the place that needs the right or the cluster version. */
 function located(field: Field, error: unknown): never {
-  if (isStoreError(error) && error.code === 'PERMISSION_DENIED') field.fail(error.message, error.code)
+  if (isStoreError(error) && ['PERMISSION_DENIED', 'INCOMPATIBLE_VERSION'].includes(error.code))
+    field.fail(error.message, error.code)
   throw error
 }
 
-/** Reads a list only if something needs it. */
+/** Reads only if something needs it. */
+async function readFor<T>(field: Field | undefined, read: () => Promise<T>): Promise<T | undefined> {
+  return field && read().catch((error: unknown) => located(field, error))
+}
+
 async function listFor<T>(field: Field | undefined, list: () => Promise<readonly T[]>): Promise<readonly T[]> {
-  return field === undefined ? [] : list().catch((error: unknown) => located(field, error))
+  return (await readFor(field, list)) ?? []
 }
 
 async function readEach<T>(
@@ -146,6 +173,39 @@ async function observeAlerts(meta: MetaCaller, { alerts }: Wanted, signal: Abort
   return new Map(stored.map((target) => [target.name, target]))
 }
 
+async function observeArchives(
+  { admin }: Readers,
+  { archives }: Wanted,
+  signal: AbortSignal,
+): Promise<Observed['archives']> {
+  const jobs = await listFor(archives[0]?.field, async () => (await admin.jobs.list({ signal })).jobs)
+  const inStores = archives.filter(({ wish }) => wish !== null && !isDirectory(wish.place))
+  const secrets = await readEach(inStores, (name) => admin.jobs.secret(archiveJobName(name), { signal }))
+  return new Map(
+    jobs.filter(({ kind }) => kind === 'archive').map((job) => [job.name, { job, secret: secrets.get(job.name) }]),
+  )
+}
+
+async function observeCluster(store: Readers, wanted: Wanted, signal: AbortSignal): Promise<ObservedCluster> {
+  const { admin } = store
+  const { address, defaults, archives, buckets } = wanted
+  const settings = Object.values(defaults?.change ?? {}).some((value) => value !== undefined) ? defaults : undefined
+  const period = [defaults, ...buckets].find((one) => one?.undoMs !== undefined)?.field.near('undo')
+  // The leader of an older release refuses these calls without naming the cure.
+  await readFor((address ?? settings ?? archives[0])?.field, async () => {
+    const { clusterVersion } = await admin.status({ signal })
+    if (clusterVersion >= clusterCallsVersion) return
+    const found = `the cluster runs version ${clusterVersion}, this needs ${clusterCallsVersion}`
+    throw new StoreError('INCOMPATIBLE_VERSION', `${found}: upgrade all nodes, then run "holdfast upgrade"`)
+  })
+  return {
+    endpoint: await readFor(address?.field, () => admin.endpoint.get({ signal })),
+    defaults: await readFor(settings?.field, () => admin.defaults.get({ signal })),
+    undo: await readFor(period, () => admin.undo.get(undefined, { signal })),
+    archives: await observeArchives(store, wanted, signal),
+  }
+}
+
 export async function observe(
   store: Readers,
   meta: MetaCaller,
@@ -155,6 +215,7 @@ export async function observe(
   return {
     ...(await observeBuckets(store, wanted, signal)),
     ...(await observeAccess(store, meta, wanted, signal)),
+    ...(await observeCluster(store, wanted, signal)),
     alerts: await observeAlerts(meta, wanted, signal),
   }
 }

@@ -7,6 +7,10 @@ export type { ApplyFile } from '../../model/apply/file.ts'
 export interface ApplyOptions extends CallLimits {
   /** Makes every check, and changes nothing. */
   readonly dryRun?: boolean | undefined
+  /** Allows a shorter period of undo to give up kept versions. */
+  readonly confirm?: boolean | undefined
+  /** Accepts an IP address that seems to be in use. */
+  readonly force?: boolean | undefined
   /**
    * For a file that several machines apply at their start. Skips it if the cluster has had it before, unless the caller
    * goes back to it from a newer one. `digest` names the file in 32 hex digits, and `previous` the caller's last one.
@@ -17,8 +21,19 @@ export interface ApplyOptions extends CallLimits {
 
 export interface AppliedChange {
   readonly action: 'create' | 'update' | 'remove'
-  readonly kind: 'cluster' | 'bucket' | 'policy' | 'group' | 'user' | 'key' | 'role' | 'alert'
-  /** Empty for the cluster. */
+  readonly kind:
+    | 'cluster'
+    | 'bucket'
+    | 'policy'
+    | 'group'
+    | 'user'
+    | 'key'
+    | 'role'
+    | 'alert'
+    | 'address'
+    | 'defaults'
+    | 'archive'
+  /** Empty for the cluster, the address and the defaults. */
   readonly name: string
   /** The values that change. Null: not set. A secret is never shown. */
   readonly fields: readonly { readonly name: string; readonly before: unknown; readonly after: unknown }[]

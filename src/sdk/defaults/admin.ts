@@ -58,6 +58,12 @@ function switchOf(value: boolean | undefined): string {
   return value === undefined ? '' : value ? 'on' : 'off'
 }
 
+export function defaultsRequest(change: DefaultsChange): holdfast.v1.SetDefaultsRequest.$Properties {
+  const { replicas = '', objectOwnership = '', lowerReplicas = false } = change
+  const switches = Object.fromEntries(switchNames.map((name) => [name, switchOf(change[name])]))
+  return { replicas, objectOwnership: objectOwnership ?? 'none', lowerReplicas, ...switches }
+}
+
 export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsAdmin {
   return {
     get: (options = {}) =>
@@ -67,10 +73,7 @@ export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsA
     set: (change, options = {}) =>
       within(clock, options, 'set the defaults', async (signal) => {
         checkChange(change)
-        const { replicas = '', objectOwnership = '', lowerReplicas = false } = change
-        const request = { replicas, objectOwnership: objectOwnership ?? 'none', lowerReplicas }
-        const switches = Object.fromEntries(switchNames.map((name) => [name, switchOf(change[name])]))
-        const defaults = defaultsOf(await meta.call('setDefaults', { ...request, ...switches }, { signal }))
+        const defaults = defaultsOf(await meta.call('setDefaults', defaultsRequest(change), { signal }))
         // An older leader ignores these fields.
         if (switchNames.some((name) => change[name] && !defaults[name])) {
           const advice = 'upgrade all nodes, then run "holdfast upgrade"'

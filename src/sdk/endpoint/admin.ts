@@ -42,7 +42,7 @@ function changed(before: EndpointSetting, change: EndpointChange): EndpointSetti
   return checkedSetting({ ...texts, trustedProxies })
 }
 
-function changeWarnings(before: EndpointSetting, now: EndpointSetting, change: EndpointChange): string[] {
+export function changeWarnings(before: EndpointSetting, now: EndpointSetting, change: EndpointChange): string[] {
   const dropped = endpointHosts(before).filter((host) => !endpointHosts(now).includes(host))
   const warnings: string[] = []
   if (dropped.length > 0)
@@ -54,25 +54,43 @@ function changeWarnings(before: EndpointSetting, now: EndpointSetting, change: E
   return warnings
 }
 
+/** Has the servers check a setting before it is stored. Resolves to warnings. */
+export async function checkOnServers(
+  meta: MetaCaller,
+  setting: EndpointSetting,
+  force: boolean,
+  signal: AbortSignal,
+): Promise<string[]> {
+  return (await meta.call('checkEndpoint', { setting: settingOf(setting), force }, { signal, attemptMs })).warnings
+}
+
+/** Resolves to warnings. */
+async function untilUsed(meta: MetaCaller, setting: EndpointSetting, signal: AbortSignal): Promise<string[]> {
+  const request = { setting: settingOf(setting), waits: true }
+  return (await meta.call('checkEndpoint', request, { signal, attemptMs })).warnings
+}
+
+/** Waits until the servers use the stored setting, and one of them holds its address. */
+export async function untilInEffect(
+  clock: Env['clock'],
+  meta: MetaCaller,
+  setting: EndpointSetting,
+  signal: AbortSignal,
+): Promise<EndpointStatus> {
+  const late = await untilUsed(meta, setting, signal)
+  for (const endMs = clock.monotonicMs() + holderMs; ; await sleep(clock, pollMs, signal)) {
+    const reply = await meta.call('getEndpoint', {}, { signal })
+    if (reply.isSettling && clock.monotonicMs() < endMs) continue
+    const status = endpointOf(reply)
+    const isWell = status.setting.address === '' || status.holders.length > 0
+    const unheld = isWell ? [] : ['no machine has taken the address yet: the servers keep trying']
+    return { ...status, warnings: [...late, ...status.warnings, ...unheld] }
+  }
+}
+
 export function createEndpointAdmin({ clock }: Env, meta: MetaCaller): EndpointAdmin {
   const get = async (signal: AbortSignal): Promise<EndpointStatus> =>
     endpointOf(await meta.call('getEndpoint', {}, { signal }))
-  /** Resolves to warnings. */
-  const store = async (given: EndpointSetting, signal: AbortSignal): Promise<string[]> => {
-    const setting = settingOf(given)
-    await meta.call('setEndpoint', setting, { signal })
-    return (await meta.call('checkEndpoint', { setting, waits: true }, { signal, attemptMs })).warnings
-  }
-  const untilHeld = async (signal: AbortSignal): Promise<EndpointStatus> => {
-    for (const endMs = clock.monotonicMs() + holderMs; ; await sleep(clock, pollMs, signal)) {
-      const reply = await meta.call('getEndpoint', {}, { signal })
-      if (reply.isSettling && clock.monotonicMs() < endMs) continue
-      const status = endpointOf(reply)
-      if (status.setting.address === '' || status.holders.length > 0) return status
-      const warning = 'no machine has taken the address yet: the servers keep trying'
-      return { ...status, warnings: [...status.warnings, warning] }
-    }
-  }
   return {
     get: (options = {}) => within(clock, options, 'read the address', get),
     url: (options = {}) =>
@@ -90,14 +108,10 @@ export function createEndpointAdmin({ clock }: Env, meta: MetaCaller): EndpointA
         // A copy that gets a name of its own must not inherit the original's address.
         const before = stored.isSuspended ? noEndpoint : stored.setting
         const setting = settingOf(changed(before, change))
-        const checked = await meta.call(
-          'checkEndpoint',
-          { setting, force: options.force === true },
-          { signal, attemptMs },
-        )
-        const late = await store(setting, signal)
-        const status = await untilHeld(signal)
-        const warnings = [...checked.warnings, ...late, ...status.warnings, ...changeWarnings(before, setting, change)]
+        const checked = await checkOnServers(meta, setting, options.force === true, signal)
+        await meta.call('setEndpoint', setting, { signal })
+        const status = await untilInEffect(clock, meta, setting, signal)
+        const warnings = [...checked, ...status.warnings, ...changeWarnings(before, setting, change)]
         return { ...status, warnings: [...new Set(warnings)] }
       }),
     installCertificate: (bundle, options = {}) =>
@@ -109,7 +123,9 @@ export function createEndpointAdmin({ clock }: Env, meta: MetaCaller): EndpointA
     remove: (options = {}) =>
       within(clock, options, 'remove the address', async (signal) => {
         const { setting } = await get(signal)
-        if (!isSameSetting(setting, noEndpoint)) await store(noEndpoint, signal)
+        if (isSameSetting(setting, noEndpoint)) return setting
+        await meta.call('setEndpoint', settingOf(noEndpoint), { signal })
+        await untilUsed(meta, noEndpoint, signal)
         return setting
       }),
   }

@@ -277,6 +277,8 @@ export class Machine {
     this.#clients.push(services.startGateway(id))
     this.#console = services.startConsole(id)
     await this.#followJobs(services, id)
+    // The test of an archive's directory is a job.
+    this.#spawn(() => applied.then(() => services.finishFile(signal)))
   }
 
   #followJobs(services: Services, id: string): Promise<void> {

@@ -46,6 +46,8 @@ export interface Services {
   createBuckets(signal: AbortSignal): Promise<void>
   /** Tries until the cluster has accepted or refused the file of `--apply`. Never rejects. */
   applyFile(signal: AbortSignal): Promise<void>
+  /** Then tries to apply the file's address and archives, until that succeeds. Never rejects. */
+  finishFile(signal: AbortSignal): Promise<void>
   startGateway(id: string): Client
   startConsole(id: string): Client
   /** Runs a replicator while there is a job, until `signal` aborts. Calls `onOpen` when its client exists. */

@@ -47,7 +47,8 @@ export class Clusters extends SimRun {
   constructor(script: (clusters: Clusters) => Promise<void>) {
     super({ seed: 1, turns, chaosMs: 0, healMs: 0 })
     this.#script = script
-    this.s3.intercept = ({ method, key }) => void (method !== 'GET' && this.writes.push(`${method} ${key}`))
+    this.s3.intercept = ({ method, key }) =>
+      void (!['GET', 'HEAD'].includes(method) && this.writes.push(`${method} ${key}`))
   }
 
   override env(host: SimProcess): Env {

@@ -1,6 +1,6 @@
 /** The floating address as a setting, on a default server in a network of its own. No unit takes the address. In order. */
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
@@ -75,6 +75,18 @@ requires('curl', { namespaces: hasNamespaces() }).describe('long: the setting of
     }
     for (const [address, reason] of Object.entries(reasons))
       expect(await on(first, `address set ${address}`)).to.include(reason)
+    expect(await on(first, 'address show')).to.include('no address is set')
+  })
+
+  it('has the same checks and warnings in "holdfast apply"', async () => {
+    const apply = (address: string, flags = ''): Promise<string> => {
+      writeFileSync(join(root, 'file.yaml'), `address: ${address}`)
+      return on(first, `apply ${root}/file.yaml ${flags}`)
+    }
+    expect(await apply('10.0.0.2', '--dry-run')).to.match(/line 1: address: .*already answers/)
+    expect(await apply('10.0.0.2', '--dry-run --force')).to.include('would apply 1 change')
+    expect(await apply('10.0.0.11')).to.match(/applied 1 change.*no machine has taken the address/s)
+    expect(await apply('none')).to.include('clients can no longer use 10.0.0.11')
     expect(await on(first, 'address show')).to.include('no address is set')
   })
 

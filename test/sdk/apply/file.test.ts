@@ -41,6 +41,16 @@ describe('the file of apply', () => {
       ],
       ['remove: { groups: [g] }\nusers:\n  u: { groups: [g] }', 'also listed under remove'],
       ['remove:\n  users: []\n  buckets: [logs]', 'never removes a bucket'],
+      [`${bucket}undo: 91d`, '1h to 90d'],
+      [`${bucket}undo: 0s`, 'write off'],
+      ['address:\n  name: s3.example.com\n  ip: 127.0.0.1', 'a loopback address'],
+      ['address:\n  name: s3.example.com\n  ip: ""', 'write none'],
+      ['archives:\n  main:\n    to: nas', 'the path is relative'],
+      ['archives:\n  main: { to: /mnt/nas,\n    lock: 30d }', 'a directory has no locks'],
+      ['archives:\n  main: { to: /mnt/nas,\n    keep: [yearly:900d] }', 'hourly, weekly and monthly'],
+      ['archives:\n  main: { to: "https://s3.example/vault",\n    away: 1d }', 'only a directory'],
+      ['archives:\n  main: { to: "https://s3.example/vault",\n    key: { id: a, secret: b } }', 'only by reference'],
+      ['archives:\n\n  main:', 'write none'],
       ['users:\n\n---\ngroups:', 'second YAML document'],
     ] as const) {
       expect(refusal(text))

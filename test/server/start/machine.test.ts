@@ -59,6 +59,7 @@ async function stepsOf(pause: () => Promise<void>, own: object = {}): Promise<st
       updateRootKey: nothing,
       createBuckets: nothing,
       applyFile: nothing,
+      finishFile: nothing,
       startGateway: () => start('gateway'),
       startConsole: () => start('console'),
       followJobs: async (_id, onOpen) => onOpen(),

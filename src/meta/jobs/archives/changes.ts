@@ -5,7 +5,8 @@
 
 import { readJob, readJobTable } from '../../../core/meta/jobs/read.ts'
 import { isDirectory } from '../../../model/archive/place.ts'
-import { archiveDefaults, type ArchiveSettings, archiveSpecOf } from '../../../model/archive/spec.ts'
+import { type Protection, protectionOf, weakeningsOf } from '../../../model/archive/protection.ts'
+import { archiveDefaults, archiveSpecOf } from '../../../model/archive/spec.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
 import type { AppliedReply } from '../../common/types.ts'
@@ -14,25 +15,12 @@ import { warningOf } from '../report.ts'
 
 const changeShownMs = 3_600_000
 const changesMax = 16
-const dayMs = 86_400_000
 
 interface OwnArchive {
   readonly target: string
   /** Disks in rotation share a target. */
   readonly id?: string | undefined
   readonly settings: Protection
-}
-
-interface Protection extends Pick<ArchiveSettings, 'lockMs' | 'everyMs' | 'excluded'> {
-  readonly keptMs: number
-  readonly awayMs: number
-}
-
-/** Only numbers, because a client may have stored any JSON. */
-function protectionOf({ lockMs, everyMs, keep, excluded, awayMs }: ArchiveSettings): Protection {
-  const figure = (value: unknown): number => (typeof value === 'number' ? value : 0)
-  const keptMs = keep.reduce((most, rule) => Math.max(most, figure(rule?.forMs)), 0)
-  return { lockMs: figure(lockMs), everyMs: figure(everyMs), keptMs, excluded, awayMs: figure(awayMs) }
 }
 
 /** Empty for a read-only archive. One with unreadable settings has the finding `ARCHIVE_FAILING`. */
@@ -44,17 +32,6 @@ function ownArchiveOf(job: Pick<Job, 'name' | 'spec' | 'target'>): OwnArchive[] 
   } catch {
     return [{ target: job.target, settings: protectionOf(archiveDefaults) }]
   }
-}
-
-function weakeningsOf(before: Protection, after: Protection): string[] {
-  return [
-    after.lockMs < before.lockMs && 'a shorter lock',
-    after.keptMs < before.keptMs && 'a shorter history',
-    // The automatic interval varies up to a day.
-    after.everyMs > Math.max(before.everyMs, dayMs) && 'a longer interval',
-    after.awayMs > before.awayMs && 'a longer time away',
-    after.excluded.some((bucket) => !before.excluded.includes(bucket)) && 'fewer buckets',
-  ].flatMap((text) => text || [])
 }
 
 export class ArchiveChanges {

@@ -46,7 +46,7 @@ async function incompleteOf({ store, signal }: Operator, job: Job): Promise<Affe
   return objects
 }
 
-export async function removeArchive({ store, signal }: Operator, job: Job): ReturnType<Archives['remove']> {
+export async function checkRemoval({ store, signal }: Operator, job: Job): Promise<void> {
   const { jobs } = await store.admin.jobs.list({ signal })
   const sourceOf = ({ spec }: Job): unknown => (parsedObject(spec) as { archive?: string } | undefined)?.archive
   const reader = jobs.find((one) => one.kind === 'archive-get' && !one.paused && sourceOf(one) === job.name)
@@ -62,7 +62,11 @@ export async function removeArchive({ store, signal }: Operator, job: Job): Retu
       `${why}: remove it when "holdfast status" shows that the restore has ended`,
     )
   }
-  await store.admin.jobs.remove(job, { signal })
+}
+
+export async function removeArchive(operator: Operator, job: Job): ReturnType<Archives['remove']> {
+  await checkRemoval(operator, job)
+  await operator.store.admin.jobs.remove(job, { signal: operator.signal })
   return { name: job.name, target: job.target }
 }
 

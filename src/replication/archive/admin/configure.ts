@@ -1,6 +1,8 @@
 /** Adds an archive and changes its settings. The store is tested first, so a mistake changes nothing in the cluster. */
 
 import { folders } from '../../../core/archive/names.ts'
+import { checkArchiveName, checkedSettings } from '../../../model/archive/check-settings.ts'
+import type { DirectoryTest } from '../../../model/archive/directory-test.ts'
 import {
   type ArchiveAccess,
   type ArchivePlace,
@@ -15,7 +17,6 @@ import {
   archiveAccessOf,
   archiveJobName,
   archiveNameDefault,
-  type ArchiveSettings,
   type ArchiveSpec,
   archiveSpecOf,
   newArchiveJob,
@@ -23,24 +24,21 @@ import {
 } from '../../../model/archive/spec.ts'
 import { partialSpecOf } from '../../../model/archive/suspended.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
-import { checkBucketName, quote, volumesBucket } from '../../../model/names.ts'
-import { checkedCount } from '../../../model/replication/check-jobs.ts'
+import { quote, volumesBucket } from '../../../model/names.ts'
 import { archiveVersion, type Job } from '../../../model/replication/jobs.ts'
 import { parseS3Url } from '../../../model/replication/s3-address.ts'
 import type { ArchiveFiles } from '../../../ports/archive/files.ts'
 import type { ClusterStatus } from '../../../sdk/api/admin-types.ts'
+import type { NewArchiveTest } from '../../../sdk/apply/archive-checks.ts'
 import { createPairedJob } from '../../jobs/create.ts'
 import { S3Connection } from '../../s3/connection.ts'
-import { noLocks } from '../directory/files.ts'
 import { s3ArchiveFiles } from '../files.ts'
 import { ownerFileName, writerOf } from '../owner.ts'
-import { probeStore } from '../probe.ts'
+import { type ProbeOptions, probeStore } from '../probe.ts'
 import { changeSpec, type Operator, requireWritable } from './operator.ts'
 import { testDirectory } from './test-directory.ts'
 import type { ArchiveChange, NewArchive, NewDirectoryArchive } from './types.ts'
 
-const yearMs = 366 * 86_400_000
-const keepRulesMax = 16
 /** Few, because an operator waits. */
 const attempts = 4
 const noKey = 'a directory has no key and no certificate: leave them out'
@@ -49,37 +47,7 @@ function invalid(message: string): never {
   throw new StoreError('INVALID_ARGUMENT', message)
 }
 
-/** Only those that are given. */
-function checkedSettings(
-  { everyMs, keep, lockMs, rate, excluded, rehearsalBytes, awayMs }: Partial<ArchiveSettings>,
-  place: ArchivePlace,
-): Partial<ArchiveSettings> {
-  if (lockMs && isDirectory(place)) throw noLocks()
-  if (awayMs !== undefined && checkedCount(awayMs, 'awayMs', yearMs) > 0 && !isDirectory(place))
-    invalid('only a directory can be away: leave out --away')
-  if (everyMs !== undefined && checkedCount(everyMs, 'everyMs', yearMs) > 0 && everyMs < 1000)
-    invalid('the interval is too short: use at least 1s')
-  if (rate !== undefined && checkedCount(rate, 'the rate') > 0 && rate < 1024)
-    invalid('the rate is too low: use at least 1KiB')
-  if (rehearsalBytes !== undefined && checkedCount(rehearsalBytes, 'rehearsalBytes') > 0 && rehearsalBytes < 2 ** 32)
-    invalid('the traffic of rehearsals is too low: use at least 4GiB')
-  if (lockMs !== undefined) checkedCount(lockMs, 'lockMs', 10 * yearMs)
-  if (keep !== undefined && !(Array.isArray(keep) && keep.length > 0 && keep.length <= keepRulesMax))
-    invalid(`give 1 to ${keepRulesMax} rules for the points to keep`)
-  for (const rule of keep ?? []) {
-    if (checkedCount(rule?.forMs, 'forMs') < Math.max(1, checkedCount(rule?.periodMs, 'periodMs')))
-      invalid('a rule keeps its points for less than its period: give a longer time')
-  }
-  if (excluded !== undefined && !Array.isArray(excluded)) invalid('the excluded buckets are not a list: give an array')
-  for (const bucket of excluded ?? []) if (bucket !== volumesBucket) checkBucketName(bucket)
-  return Object.fromEntries(
-    Object.entries({ everyMs, keep, lockMs, rate, excluded, rehearsalBytes, awayMs }).filter(
-      ([, value]) => value !== undefined,
-    ),
-  )
-}
-
-async function warnOfUnknownBuckets(
+export async function warnOfUnknownBuckets(
   { store, signal, onWarning }: Operator,
   excluded: readonly string[] = [],
 ): Promise<void> {
@@ -105,7 +73,7 @@ export async function testStore(
   { store, env, signal, onWarning }: Operator,
   { place, credentials }: BucketAccess,
   { readOnly, lockMs }: Pick<ArchiveSpec, 'readOnly' | 'lockMs'>,
-  claim: 'if free' | 'take over' = 'if free',
+  claim: ProbeOptions['claim'] = 'if free',
 ): Promise<void> {
   if (!credentials?.accessKeyId || !credentials.secretAccessKey)
     invalid("the store's key is incomplete: give its id and its secret")
@@ -118,8 +86,7 @@ export async function testStore(
       throw new StoreError('NOT_FOUND', `${placeName(place)} holds no point: check the bucket and the prefix`)
     }
     const writer = await writerOf(store, signal)
-    const takesOver = claim === 'take over'
-    const { warnings } = await probeStore(connection, { bucket, prefix, writer, lockMs, takesOver }, signal)
+    const { warnings } = await probeStore(connection, { bucket, prefix, writer, lockMs, claim }, signal)
     // A gateway can have any name. But then the file that the test has just written is in this cluster.
     const here = await store.head(bucket, prefix + ownerFileName(writer.clusterId), { signal }).catch(() => undefined)
     if (here !== undefined) invalid(`${placeName(place)} is in this cluster: use a store that outlives it`)
@@ -185,28 +152,37 @@ function checkedAccess(given: NewArchive | NewDirectoryArchive): ArchiveAccess {
   return { ...(given as NewArchive), place: { ...place, ...address } }
 }
 
+/** Resolves to the access, with what identifies a directory. */
+export async function testNewArchive(
+  operator: Operator,
+  { name, access, lockMs, sharedFilesystem }: NewArchiveTest,
+  use: Exclude<DirectoryTest['use'], 'take over'>,
+): Promise<ArchiveAccess> {
+  const readOnly = use === 'read'
+  await checkCluster(operator, name, access.place, readOnly)
+  if (!inDirectory(access)) {
+    await testStore(operator, access, { readOnly, lockMs }, use === 'check' ? 'never' : 'if free')
+    return access
+  }
+  const { place } = await testDirectory(operator, { place: access.place, use, sharedFilesystem })
+  // A directory that has no marker yet is none of the disks that share its path.
+  if (use !== 'check' || place.id !== undefined) await refuseSamePlace(operator, place)
+  return { place }
+}
+
 export async function addArchive(operator: Operator, given: NewArchive | NewDirectoryArchive): Promise<Job> {
   const { store, signal, name = archiveNameDefault } = operator
-  if (!/^[a-z\d][\w.-]{0,62}$/i.test(name))
-    invalid(`the name ${quote(name)} is not valid: use 1 to 63 letters, digits and "._-"`)
-  let access = checkedAccess(given)
+  checkArchiveName(name)
+  const access = checkedAccess(given)
   const [settings, readOnly] = [checkedSettings(given, access.place), given.readOnly === true]
   if (readOnly && Object.keys(settings).length > 0) invalid('a read-only archive has no settings: leave them out')
   const sharedFilesystem = 'sharedFilesystem' in given && given.sharedFilesystem === true
   if (sharedFilesystem && !inDirectory(access))
     invalid('only a directory has a filesystem: leave out --shared-filesystem')
-  await checkCluster(operator, name, access.place, readOnly)
-  if (inDirectory(access)) {
-    const { place } = await testDirectory(operator, {
-      place: access.place,
-      use: readOnly ? 'read' : 'write',
-      sharedFilesystem,
-    })
-    await refuseSamePlace(operator, place)
-    access = { place }
-  } else await testStore(operator, access, { readOnly, lockMs: settings.lockMs ?? 0 })
+  const lockMs = settings.lockMs ?? 0
+  const tested = await testNewArchive(operator, { name, access, lockMs, sharedFilesystem }, readOnly ? 'read' : 'write')
   await warnOfUnknownBuckets(operator, settings.excluded)
-  const job = newArchiveJob(name, access, { ...settings, readOnly })
+  const job = newArchiveJob(name, tested, { ...settings, readOnly })
   return createPairedJob(store, job, signal, '"holdfast archive status" shows whether it was added')
 }
 

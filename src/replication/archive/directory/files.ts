@@ -5,6 +5,7 @@
  * complete, only if it sees the marker afterwards.
  */
 
+import { noLocks } from '../../../model/archive/check-settings.ts'
 import { toHex } from '../../../base/bytes.ts'
 import { randomNameBytes, temporaryFolder } from '../../../core/archive/names.ts'
 import type { DirectoryPlace } from '../../../model/archive/place.ts'
@@ -27,11 +28,6 @@ const readAttempts = 3
 const temporaryMs = 3_600_000
 /** Excludes `..`, and the folders that a NAS adds for itself. */
 const plainPart = /^\w[\w.-]*$/
-
-export function noLocks(): StoreError {
-  const ways = 'use the snapshots of the NAS, or unplug the disk'
-  return new StoreError('INVALID_ARGUMENT', `a directory has no locks, because root can always delete it: ${ways}`)
-}
 
 function checkName(name: string): void {
   if (!name.split('/').every((part) => plainPart.test(part)))

@@ -79,12 +79,14 @@ export async function probeDirectory(
   const same = { ...env, directories: { ...env.directories, open: async () => directory } }
   const filesAt = (place: DirectoryPlace): ArchiveFiles => directoryArchiveFiles(same, place, signal, true)
   const found = await identify(directory, path)
-  if (found === undefined && use !== 'write') throw noArchiveIn(path)
+  const adds = use === 'write' || use === 'check'
+  if (found === undefined && !adds) throw noArchiveIn(path)
   if (wanted !== undefined && found?.id !== wanted) throw absence(`${path} holds another archive`)
   if (found !== undefined && use === 'read') return { place: found, ...(await signsOfUse(filesAt(found), writer)) }
   await checkLocation(directory, probe)
   if (found === undefined) await requireEmpty(directory, path)
-  else if (use === 'write') await checkOwner(filesAt(found), writer)
+  else if (adds) await checkOwner(filesAt(found), writer)
+  if (use === 'check') return { place: { path, id: found?.id }, isForeign: false, newestPointMs: 0 }
   const place = { path, id: found?.id ?? toHex(env.entropy.bytes(randomNameBytes)) }
   if (found?.id === undefined) await putFile(env, directory, markerName, [markerOf(place.id)])
   const files = filesAt(place)

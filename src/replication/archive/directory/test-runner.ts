@@ -4,7 +4,7 @@ import { type DirectoryTest, directoryTestMs, testStateOf } from '../../../model
 import { parseDirectory } from '../../../model/archive/place.ts'
 import { parsedObject } from '../../../model/archive/spec.ts'
 import { asStoreError } from '../../../model/errors.ts'
-import { jobLimits } from '../../../model/replication/jobs.ts'
+import { type Job, jobLimits } from '../../../model/replication/jobs.ts'
 import { throwIfAborted } from '../../../sdk/call/scope.ts'
 import type { JobOffer, JobRun, JobRunner } from '../../jobs/types.ts'
 import { writerOf } from '../owner.ts'
@@ -18,11 +18,18 @@ async function isAbandoned({ store, job, signal }: Omit<JobOffer, 'holder'>): Pr
   return Math.abs((await store.admin.clockStatus({ signal })).timeMs - job.createdMs) > directoryTestMs
 }
 
+function isDone(job: Job, holder: string): boolean {
+  const { passed, refusals = [] } = testStateOf(job)
+  return passed !== undefined || refusals.some((refusal) => refusal.holder === holder)
+}
+
 async function obstacle(offer: JobOffer): Promise<string | undefined> {
   const { store, job, holder, signal } = offer
-  const { passed, refusals = [] } = testStateOf(await store.admin.jobs.get(job, { signal }))
-  const isDone = passed !== undefined || refusals.some((refusal) => refusal.holder === holder)
-  return isDone && !(await isAbandoned(offer)) ? 'the test has its answer' : undefined
+  const { jobs } = await store.admin.jobs.list({ signal })
+  const ofPath = jobs.filter(({ kind, target }) => kind === job.kind && target === job.target)
+  // Two tests at once would each write a marker. That happens when several servers start with one file.
+  if (ofPath.find((one) => !isDone(one, holder))?.number === job.number || (await isAbandoned(offer))) return undefined
+  return 'the test has its answer, or waits for an earlier one'
 }
 
 export function directoryTestRunner(env: DirectoryEnv, dataPaths: readonly string[]): JobRunner {

@@ -18,6 +18,7 @@ import { checkBucketChange } from '../../../model/objects/check-settings.ts'
 import { feedDefault } from '../../../model/replication/changes.ts'
 import { eventTypes, type NotificationRule } from '../../../model/replication/webhooks.ts'
 import { jsonField } from '../bucket-rules.ts'
+import { readPeriod } from './defaults.ts'
 import {
   bytesOf,
   countOf,
@@ -50,6 +51,8 @@ export interface WantedBucket extends Named {
   readonly policyWarnings: readonly string[]
   readonly quota: Quota | null | undefined
   readonly erasure: ErasurePolicy | null | undefined
+  /** 0: off. */
+  readonly undoMs: number | 'default' | undefined
 }
 
 /** Stands for a user's number in an ACL. The leader replaces it, and no user has it. */
@@ -156,7 +159,7 @@ const readers: Readers = {
 
 export function readBucket(name: string, field: Field, references: References): WantedBucket {
   field.check(() => checkBucketName(name))
-  const given = membersOf(field, [...settingNames, 'quota', 'erasure'])
+  const given = membersOf(field, [...settingNames, 'quota', 'erasure', 'undo'])
   const policy = unlessOff(given.policy, (one) => policyOf(one, references, (text) => parseBucketPolicy(name, text)))
   const settings: Record<string, unknown> = {}
   for (const setting of settingNames) {
@@ -179,5 +182,6 @@ export function readBucket(name: string, field: Field, references: References): 
     policyWarnings: policy?.warnings ?? [],
     quota: unlessOff(given.quota, readQuota),
     erasure: unlessOff(given.erasure, readErasure),
+    undoMs: given.undo && (given.undo.value === 'default' ? 'default' : readPeriod(given.undo)),
   }
 }

@@ -16,8 +16,11 @@ import {
   type WantedRole,
   type WantedUser,
 } from './access.ts'
+import { readAddress, type WantedAddress } from './address.ts'
 import { readAlert, type WantedAlert } from './alerts.ts'
+import { readArchive, type WantedArchive } from './archives.ts'
 import { type Quota, readBucket, readQuota, type WantedBucket } from './buckets.ts'
+import { readDefaults, type WantedDefaults } from './defaults.ts'
 import { listOf, membersOf, unlessOff } from './values.ts'
 
 export interface Wanted extends Pick<AccessContext, 'removed'> {
@@ -30,13 +33,29 @@ export interface Wanted extends Pick<AccessContext, 'removed'> {
   readonly users: readonly WantedUser[]
   readonly roles: readonly WantedRole[]
   readonly alerts: readonly WantedAlert[]
+  readonly address: WantedAddress | undefined
+  readonly defaults: WantedDefaults | undefined
+  readonly archives: readonly WantedArchive[]
 }
 
-const sections = ['quota', 'buckets', 'policies', 'groups', 'users', 'roles', 'alerts', 'remove'] as const
+const sections = [
+  'address',
+  'defaults',
+  'quota',
+  'buckets',
+  'policies',
+  'groups',
+  'users',
+  'roles',
+  'alerts',
+  'archives',
+  'remove',
+] as const
 
 function readRemoved(field: Field | undefined): AccessContext['removed'] {
   field?.at('buckets')?.fail('apply never removes a bucket: use "holdfast rb"')
   field?.at('alerts')?.fail('to remove an alert target, write NAME: none under alerts')
+  field?.at('archives')?.fail('to remove an archive, write NAME: none under archives')
   const { users, keys, groups, roles, policies } = membersOf(field, ['users', 'keys', 'groups', 'roles', 'policies'])
   const read = (kind: AccessKind, list: Field | undefined): Map<string, Field> => {
     const items = list === undefined || list.value === null ? [] : listOf(list)
@@ -79,6 +98,9 @@ export function readWanted(file: ApplyFile): Wanted {
     users: each(given.users, readUser),
     roles: each(given.roles, readRole),
     alerts: each(given.alerts, readAlert),
+    address: given.address && readAddress(given.address),
+    defaults: given.defaults && readDefaults(given.defaults),
+    archives: each(given.archives, readArchive),
   }
   const ids = new Set<string>()
   for (const key of wanted.users.flatMap(({ keys }) => keys)) {

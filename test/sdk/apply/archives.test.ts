@@ -3,6 +3,7 @@
 import { expect } from 'chai'
 import { parseApplyFile } from '../../../src/config/apply/file.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
+import { newTestJob, testStateOf } from '../../../src/model/archive/directory-test.ts'
 import { createArchiveChecks } from '../../../src/replication/archive/admin/apply-checks.ts'
 import type { ApplyOptions, ApplyResult } from '../../../src/sdk/apply/types.ts'
 import { createClient } from '../../../src/sdk/client.ts'
@@ -156,14 +157,18 @@ archives:
   )
 
   it(
-    'marks a directory once if two servers apply it at the same time',
+    'marks a directory once if the tests of two servers wait for the archiver',
     onClusters(async (clusters) => {
-      const { mountPoint, s3, original } = clusters
+      const { mountPoint, s3, original, originalsArchiver } = clusters
+      const { jobs } = original.store.admin
       mountPoint.mount(s3.createBucket('usb'))
-      const text = `archives: { main: { to: ${mountPoint.path} } }`
-      const archives = clusters.archivesOf(original)
-      await Promise.allSettled([applierOf(clusters)(text), applierOf(clusters)(text)])
-      expect((await archives.run({ wait: true }))?.state).to.equal('complete')
+      originalsArchiver.crash()
+      for (const name of ['a', 'b'])
+        await jobs.create(newTestJob(name, { place: { path: mountPoint.path }, use: 'write' }))
+      originalsArchiver.start()
+      await clusters.sleep(20_000)
+      const [first, second] = (await jobs.list()).jobs.map((job) => testStateOf(job).passed?.place.id)
+      expect(first).to.be.a('string').and.equal(second)
     }),
   )
 })

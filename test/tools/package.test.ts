@@ -3,6 +3,7 @@
 import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { expect } from 'chai'
 import { put } from '../../tools/package/files.ts'
 import { copyRuntime, relocated } from '../../tools/package/runtime.ts'
@@ -39,7 +40,7 @@ describe('the parts of a package', () => {
     const fetch = (content: string | Buffer): SpawnSyncReturns<string> => {
       const integrity = `sha512-${createHash('sha512').update(content).digest('base64')}`
       const options = { cwd: at(), env: { PATH: `${at('bin')}:/usr/bin:/bin` }, encoding: 'utf8' } as const
-      return spawnSync('sh', [`${process.cwd()}/tools/package/fetch.sh`, 'a@1', integrity, 'a'], options)
+      return spawnSync('sh', [resolve('tools/package/fetch.sh'), 'a@1', integrity, 'a'], options)
     }
     expect(fetch('other').stderr).to.include('a@1 has the wrong checksum')
     expect(existsSync(at('a'))).to.equal(false)
@@ -53,7 +54,7 @@ describe('the parts of a package', () => {
   it('refuses a wrong option of the build script before its first step', () => {
     const refusals = { '--arch=mips': 'must be amd64 or arm64', '--out': 'needs a value', '--fast': 'unknown argument' }
     for (const [option, message] of Object.entries(refusals)) {
-      const { status, stderr } = spawnSync('tools/build-package.sh', [option], { encoding: 'utf8' })
+      const { status, stderr } = spawnSync(resolve('tools/build-package.sh'), [option], { encoding: 'utf8' })
       expect(status).to.equal(2)
       expect(stderr).to.include(message).and.not.include('[1/5]')
     }

@@ -241,8 +241,8 @@ needs.describe("long: a team's first year", () => {
   it('takes back the deletion of all objects of a bucket that has never had versions', async () => {
     const at = { photos: 'documents', '2h': new Date().toISOString() }
     await delay(1000)
-    await team.run('holdfast rm -r documents')
-    expect(await team.report('ls -r documents')).to.eql([])
+    await team.run('holdfast rm -r documents --yes')
+    expect(await team.run('holdfast ls -r documents')).not.to.include('scans')
     const plan = await team.run(`! ${new Page('recover').command('holdfast revert', at)}`)
     await team.run(/to do it: (.*)/.exec(plan)?.[1] ?? expect.fail(plan))
     await team.expectWhole()

@@ -107,7 +107,7 @@ needsDrives().describe('long: the page on recovery', () => {
     await team.run('holdfast archive run --wait')
     const at = { '2h': new Date().toISOString() }
     await delay(1000)
-    await team.run('holdfast rm -r photos')
+    await team.run('holdfast rm -r photos --yes')
     const revert = next('revert', at)
     const plan = (await team.first.attempt(`${revert.trim()} 2>&1`)).stdout
     await team.run(/to do it: (.*)/.exec(plan)?.[1] ?? expect.fail(plan))

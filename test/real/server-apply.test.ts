@@ -1,6 +1,6 @@
 /** `holdfast server --apply` with the example of the manual. The tests run in order. */
 
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { openSavedState } from '../../src/main/server/state-files.ts'
 import { environment, example } from '../sdk/apply/kit.ts'
@@ -51,6 +51,25 @@ describe('real processes: holdfast server --apply', () => {
     expect(await one.ok('ls'))
       .to.include('photos')
       .and.not.include('fresh')
+  })
+
+  it('drops a postponed archive once an operator has added it with other settings', async () => {
+    const [one, nas] = [machine('one'), machine.path('nas')]
+    await one.ok(`master-key export ${machine.path('master.key')}`)
+    await one.kill()
+    writeFileSync(path(), `archives: { main: { to: ${nas}, keep: 2d, sharedFilesystem: on } }`)
+    await one.start([])
+    await until('the attempt has failed', () => one.running.output().includes('cannot set the archives yet'))
+    await one.kill()
+    renameSync(path(), `${path()}.old`)
+    await one.start([])
+    mkdirSync(nas)
+    await one.ok(`archive add --to ${nas} --keep 365d --shared-filesystem`)
+    await one.kill()
+    renameSync(`${path()}.old`, path())
+    await one.start([])
+    await until('the step is dropped', () => one.running.output().includes('archive main differs from the file'))
+    expect(await one.ok(`apply ${path()} --dry-run`)).to.match(/keep: .*365d.* -> /)
   })
 
   it("gives the machine a new secret of the administrator's key", async () => {

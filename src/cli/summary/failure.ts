@@ -32,6 +32,18 @@ const effects: readonly HealthCodeName[] = [
   'SPREAD_UNCHECKED',
 ]
 
+/** These last for weeks without harm, or their step cannot be undone. They must hide no fault. */
+const postponable: readonly HealthCodeName[] = [
+  'VERSION_BEHIND',
+  'DELETES_HELD',
+  'META_LEARNER',
+  'CERT_EXPIRING',
+  'CERT_MISSING',
+]
+/** A summary gives its facts first. Its advice starts with a clause that is an order, a condition or a command. */
+const adviceStart =
+  /[:;] (?:"holdfast |(?:add|bring|check|correct|enlarge|fix|free|if|keep|mount|remove|repair it|replace|restart|run|see|set|start|stop|to replace|upgrade|wait) )/
+
 const verdictWords: Readonly<Record<string, string>> = {
   healthy: 'healthy',
   degraded: 'degraded',
@@ -48,14 +60,22 @@ function isOneOf(names: readonly string[], { code }: Finding): boolean {
   return names.includes(code)
 }
 
-function rankOf(finding: Finding): number {
+/** The first test that a finding passes gives its place. */
+const order: readonly ((finding: Finding) => boolean)[] = [
   // Outdated meta nodes hear from no machine, so their other findings are wrong.
-  if (finding.code === 'META_OUTDATED') return 0
-  if (isOneOf(ofStoppedNodes, finding)) return 1
-  if (finding.severity === 'critical' && !isOneOf(effects, finding)) return 2
-  if (isOneOf(ofDisks, finding) || finding.code === 'CHUNKS_CHECKING') return 3
-  if (finding.severity === 'critical') return 4
-  return isOneOf(effects, finding) ? 6 : 5
+  (one) => one.code === 'META_OUTDATED',
+  (one) => isOneOf(ofStoppedNodes, one),
+  (one) => one.severity === 'critical' && !isOneOf([...effects, ...postponable], one),
+  (one) => isOneOf([...ofDisks, 'CHUNKS_CHECKING', 'CHUNKS_RESTORING'], one),
+  (one) => one.severity === 'critical',
+  (one) => isOneOf(['DISK_FAILING', 'DISK_SUSPECT'], one),
+  (one) => !isOneOf([...effects, ...postponable], one),
+  (one) => isOneOf(effects, one),
+  () => true,
+]
+
+function rankOf(finding: Finding): number {
+  return order.findIndex((passes) => passes(finding))
 }
 
 /** The findings for a person: causes before their effects, and none that another covers. */
@@ -63,10 +83,9 @@ export function causesFirst<One extends Finding>(findings: readonly One[]): One[
   return findings.filter(({ coveredBy }) => coveredBy === undefined).sort((a, b) => rankOf(a) - rankOf(b))
 }
 
-/** A summary that names a command ends with its advice. Any other gets the advice of its code. */
-export function splitAdvice({ code, summary }: Finding): Pick<Failure, 'cause' | 'next'> {
-  const beforeCommand = summary.slice(0, Math.max(0, summary.indexOf('"holdfast ')))
-  const at = Math.max(beforeCommand.lastIndexOf('; '), beforeCommand.lastIndexOf(': '))
+/** The advice in a summary is more specific than that of its code, which is therefore only the fallback. */
+function splitAdvice({ code, summary }: Finding): Pick<Failure, 'cause' | 'next'> {
+  const at = summary.search(adviceStart)
   if (at > 0) return { cause: summary.slice(0, at), next: summary.slice(at + 2) }
   return { cause: summary, next: adviceOf(code)?.act.replaceAll('`', '"') ?? 'run "holdfast doctor"' }
 }
@@ -100,8 +119,8 @@ function stoppedOf({ nodes: all, meta }: ClusterStatus): Stopped | undefined {
   }
 }
 
-function showFailedDisks({ nodes }: ClusterStatus): string {
-  const names = nodes
+function failedDisksOf({ nodes }: ClusterStatus): string[] {
+  return nodes
     .filter(({ mode }) => mode !== 'decommissioned')
     .flatMap(({ machine, disks, faults }) => [
       ...disks
@@ -109,7 +128,6 @@ function showFailedDisks({ nodes }: ClusterStatus): string {
         .map((disk) => diskName({ ...disk, machine })),
       ...faults.map(({ path }) => diskName({ number: 0, machine, path, serial: '' })),
     ])
-  return names.length === 0 ? '' : `${shortList(names)} ${names.length > 1 ? 'have' : 'has'} failed`
 }
 
 function showEffect({ chunks, repair, codes }: ClusterStatus): string {
@@ -118,6 +136,7 @@ function showEffect({ chunks, repair, codes }: ClusterStatus): string {
   const has = (name: HealthCodeName): boolean => codes.some(({ code }) => code === name)
   return [
     lost > 0 && `${lostChunks(lost)} cannot be read`,
+    restoring > 0 && `${plural(restoring, 'chunk')} not restored yet`,
     has('PUTS_REFUSED') && 'new objects are refused',
     short > 0 && `${plural(short, 'chunk')} under-replicated${lastCopy > 0 ? `, ${lastCopy} with no spare copy` : ''}`,
     short > 0 && repair.etaSeconds !== null && `repair needs about ${showSeconds(repair.etaSeconds)}`,
@@ -134,30 +153,32 @@ function showStart({ subject, count, isPlanned }: Stopped, isDataMissing: boolea
   return `start ${subject}, and stop no other. If ${count > 1 ? 'one' : 'it'} is lost, see "holdfast help recover"`
 }
 
+/** The advice for a disk or a meta node is to replace it, but it may hold the only copy. */
+function showRecovery(missing: Finding, findings: readonly Finding[]): string {
+  const mounts = findings.flatMap(({ code, summary }) => (code === 'ARCHIVE_NEEDED' ? summary : []))
+  return ['keep every drive', ...mounts, missing.summary.replace(/^.*?: /, '')].join('; ')
+}
+
 /** Undefined if the status has no finding. While data is missing, the step never replaces or removes anything. */
 export function failureOf(status: ClusterStatus): Failure | undefined {
   const findings = causesFirst(status.codes)
   const [lead] = findings
   if (lead === undefined) return undefined
   const effect = showEffect(status)
+  if (lead.code === 'META_OUTDATED') return { ...splitAdvice(lead), effect: '' }
   const missing = findings.find(({ code }) => code === 'CHUNKS_LOST')
-  const disks = findings.some(({ code }) => code === 'DISK_FAILED') ? showFailedDisks(status) : ''
+  const failed = findings.some(({ code }) => code === 'DISK_FAILED') ? failedDisksOf(status) : []
+  const disks = failed.length === 0 ? '' : `${shortList(failed)} ${failed.length > 1 ? 'have' : 'has'} failed`
   const stopped = isOneOf(ofStoppedNodes, lead) ? stoppedOf(status) : undefined
   if (stopped !== undefined) {
     const down = `${stopped.subject} ${stopped.count > 1 ? 'are' : 'is'} ${stopped.isPlanned ? 'stopped' : 'down'}`
-    return {
-      cause: disks === '' ? down : `${down}, and ${disks}`,
-      effect,
-      next: showStart(stopped, missing !== undefined),
-    }
+    const cause = disks === '' ? down : `${down}, and ${disks}`
+    return { cause, effect, next: showStart(stopped, missing !== undefined) }
   }
+  if (missing !== undefined)
+    return { cause: disks || missing.summary.replace(/: .*/, ''), effect, next: showRecovery(missing, findings) }
   const { cause, next } = splitAdvice(lead)
-  const isEffect = isOneOf(effects, lead)
-  // The advice for a disk is to replace it, but it may hold the only copy.
-  const keepsDisks = missing !== undefined && isOneOf(ofDisks, lead)
-  return {
-    cause: cause.replace(/^failed: /, 'a disk has failed: '),
-    effect: isEffect && findings.length === 1 ? '' : effect,
-    next: keepsDisks ? `keep every drive; ${missing.summary.replace(/^.*?: /, '')}` : next,
-  }
+  if (lead.code === 'DISK_FAILED' && failed.length > 1) return { cause: disks, effect, next }
+  const isAlone = isOneOf(effects, lead) && findings.length === 1
+  return { cause: cause.replace(/^failed: /, 'a disk has failed: '), effect: isAlone ? '' : effect, next }
 }

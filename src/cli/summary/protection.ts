@@ -34,7 +34,10 @@ export const noticesOfProtection: readonly string[] = [
 ] satisfies HealthCodeName[]
 
 const machinesMin = 3
+/** An archive's task often fails once in an election. */
+const failuresMin = 3
 const unknown: Answer = { state: 'unknown', text: 'the leader is too old to say' }
+const beingChecked: Answer = { state: 'unknown', text: 'the leader is still checking the copies' }
 const notNow: Answer = { state: 'no', text: 'not until the failure above is repaired' }
 const onOneDrive: Answer = { state: 'no', text: 'all copies are on one drive: "holdfast disk add MACHINE:PATH"' }
 
@@ -56,6 +59,11 @@ function isImpaired(status: ClusterStatus): boolean {
     status.chunks.degraded > 0 ||
     has(status, 'MACHINE_DOWN', 'NODE_DOWN', 'NODE_MAINTENANCE', 'META_DOWN', 'META_CANNOT_WRITE', 'DISK_FAILED')
   )
+}
+
+/** The tolerance is 0 until the leader has seen every chunk, as after an election. */
+function isUnchecked(status: ClusterStatus): boolean {
+  return has(status, 'CHUNKS_CHECKING', 'SPREAD_UNCHECKED') && !has(status, 'MACHINE_DOWN', 'NODE_DOWN', 'DISK_FAILED')
 }
 
 /** The first of `scenarios` is the one to advise. */
@@ -96,6 +104,7 @@ function againstDisk(facts: ProtectionFacts): Answer {
   const { status } = facts
   const { tolerance } = status
   if (tolerance === null) return unknown
+  if (tolerance.data.disks === 0 && isUnchecked(status)) return beingChecked
   if (tolerance.data.disks > 0 && has(status, 'FILESYSTEM_SHARED'))
     return onSharedFilesystems(facts, tolerance.machines)
   if (tolerance.disks > 0)
@@ -123,16 +132,21 @@ function againstMachine(facts: ProtectionFacts): Answer {
   }
   const names = [...nodesInUse(status), ...status.meta].map(({ machine }) => machine)
   const count = new Set(names.filter(Boolean)).size
+  const members = status.meta.filter(({ role }) => role !== 'learner' && role !== 'witness')
+  const survives = tolerance.data.machines > 0 && new Set(members.map(({ machine }) => machine)).size > 1
   if (count < machinesMin) {
-    const join = `${machinesMin - count} more: "holdfast server --join ADDRESS"`
-    return tolerance.data.machines > 0
+    const isServer = status.rescue !== undefined || (status.lastBackup?.machines.length ?? 0) > 0
+    const join = `${machinesMin - count} more: "holdfast ${isServer ? 'server --join ADDRESS' : 'help server'}"`
+    return survives
       ? { state: 'partly', text: `the data survives, but service stops; add ${join}` }
       : { state: 'no', text: `it needs ${machinesMin} machines; add ${join}` }
   }
+  if (tolerance.data.machines === 0 && isUnchecked(status)) return beingChecked
   if (isImpaired(status)) return notNow
-  return tolerance.data.machines > 0
-    ? { state: 'partly', text: 'the data survives, but the metadata has no spare member: "holdfast doctor"' }
-    : { state: 'no', text: 'some data has no copy on another machine: "holdfast doctor"' }
+  if (survives)
+    return { state: 'partly', text: 'the data survives, but the metadata has no spare member: "holdfast doctor"' }
+  const what = tolerance.data.machines > 0 ? 'the metadata' : 'some data'
+  return { state: 'no', text: `${what} has no copy on another machine: "holdfast doctor"` }
 }
 
 function againstDelete(facts: ProtectionFacts): Answer {
@@ -145,21 +159,27 @@ function againstDelete(facts: ProtectionFacts): Answer {
     return { state: 'no', text: `${final}: "holdfast ${command}"` }
   }
   const reach = horizonMs === 0 ? 'undo is on' : `undo reaches back ${showAge(Math.max(0, facts.nowMs - horizonMs))}`
+  const isShortened = limitedBy === 'space' || limitedBy === 'metadata'
   const gaps = [
-    ...(limitedBy === 'space' || limitedBy === 'metadata' ? ['limited by space'] : []),
+    ...(isShortened ? ['limited by space'] : []),
     ...(bucketsOff > 0 ? [`off in ${plural(bucketsOff, 'bucket')}`] : []),
   ]
-  const answer = provenByDrill([reach, ...gaps].join(', '), ['wrong-delete'], facts, true)
-  return bucketsOff > 0 ? { ...answer, state: 'partly' } : answer
+  // The drill's writes would take the space of what undo keeps.
+  const canRun = !isShortened && !has(facts.status, 'MASS_DELETE')
+  const answer = provenByDrill([reach, ...gaps].join(', '), ['wrong-delete'], facts, canRun)
+  return gaps.length > 0 ? { ...answer, state: 'partly' } : answer
 }
 
 /** Why the newest point of an archive would not bring everything back, or is older than it should be. */
-function faultOf({ point, late, state, rehearsal, lost, failures, settings }: ArchiveStatus): string | undefined {
+function faultOf(archive: ArchiveStatus): string | undefined {
+  const { point, partial, late, state, rehearsal, rehearsalOverdue, lost, failures, settings } = archive
   if (point?.state === 'damaged' || lost !== null) return 'DAMAGED'
   if (rehearsal?.outcome === 'failed') return 'rehearsal FAILED'
   if (state === 'paused') return 'PAUSED'
   if (late) return 'LATE'
-  if (failures.length > 0) return 'FAILING'
+  if (failures.some(({ count }) => count >= failuresMin)) return 'FAILING'
+  if (partial !== null) return 'later point PARTIAL'
+  if (rehearsalOverdue) return 'rehearsal OVERDUE'
   return settings.excluded.length > 0 ? `without ${plural(settings.excluded.length, 'bucket')}` : undefined
 }
 

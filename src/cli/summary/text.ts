@@ -5,7 +5,7 @@ import { shortList } from '../../model/short-list.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { showName, wrapped } from '../format.ts'
 import { showWork } from '../tasks/work.ts'
-import { causesFirst, failureOf, showVerdict, splitAdvice } from './failure.ts'
+import { causesFirst, failureOf, showVerdict } from './failure.ts'
 import { noticesOfProtection, type Protection, type ProtectionFacts, protectionOf, showRoom } from './protection.ts'
 
 type Row = readonly [label: string, text: string]
@@ -42,7 +42,7 @@ const stateWords: Readonly<Record<Protection['state'], string>> = {
 
 /** Continues below the start of `text`. A quoted command stays on one line, so that it can be copied. */
 function hanging(prefix: string, text: string, columns: number): string {
-  const words = showName(text).match(/(?:"[^"]*"|\S)+/g) ?? []
+  const words = showName(text).match(/(?:"[^"]*"|`[^`]*`|\S)+/g) ?? []
   return prefix + wrapped(words, Math.max(columns, columnsMin) - prefix.length).join(`\n${' '.repeat(prefix.length)}`)
 }
 
@@ -64,12 +64,15 @@ function noticeRows({ notices }: ClusterStatus): Row[] {
 }
 
 /** Without a leader, only the meta nodes are known. */
-export function showLeaderlessSummary({ verdict, summary, meta, codes }: ClusterStatus, columns: number): string {
+export function showLeaderlessSummary({ verdict, summary, meta }: ClusterStatus, columns: number): string {
   const silent = meta.flatMap(({ address, reachable }) => (reachable ? [] : address))
   const rows: Row[] = [
     ['silent', silent.join(', ')],
     ['effect', verdict === 'no quorum' ? 'writes and new reads fail; this does not lose data' : ''],
-    ...codes.map((code): Row => ['next', splitAdvice(code).next]),
+    [
+      'next',
+      'start the missing machines with their directories as they are. If they run, check the network. If two are lost, see "holdfast help recover"',
+    ],
   ]
   return [hanging('', `${verdict}: ${summary}`, columns), ...showRows(rows, columns)].join('\n')
 }

@@ -3,7 +3,8 @@
  *
  * Invariants: a faulty file never keeps a machine of a cluster from starting. The cluster gets each content once, so
  * neither a restart nor a new machine revives a revoked key or a lifecycle rule that was removed. The address and the
- * archives follow the rest of the file, and never hold it back.
+ * archives follow the rest of the file, and never hold it back. A later attempt at them only adds, because an operator
+ * may have made newer settings meanwhile.
  */
 
 import { createHash } from 'node:crypto'
@@ -115,7 +116,7 @@ async function applySection(
       .update(whole + section)
       .digest('hex')
       .slice(0, 32)
-  const once = { digest: digestOf(digest), previous: previous && digestOf(previous) }
+  const once = { digest: digestOf(digest), previous: previous && digestOf(previous), onlyAdds: previous === digest }
   const backoff = new Backoff(lateBackoff)
   for (let said = ''; !signal.aborted; ) {
     try {
@@ -129,6 +130,7 @@ async function applySection(
       if (message !== said)
         say(`warning: --apply cannot set the ${section} yet, and keeps trying: ${showName(message)}`)
       said = message
+      once.onlyAdds = true
       await sleep(backoff.next(Math.random()), undefined, { signal }).catch(() => undefined)
     }
   }

@@ -131,6 +131,13 @@ export function applyFile(
         }
         plan = planOf(wanted, await observe(store, meta, wanted, signal), toHex(entropy.bytes(16)), options)
         const batch = { revision, dryRun, startFile: once?.digest ?? '' }
+        const conflict = once?.onlyAdds === true ? plan.changes.find(({ action }) => action !== 'create') : undefined
+        if (conflict !== undefined) {
+          await send(meta, new Plan(), batch, signal)
+          const what = `${conflict.kind} ${conflict.name}`.trim()
+          const warning = `the cluster's ${what} differs from the file and may be newer, so it stays: "holdfast apply" enforces the file`
+          return { dryRun, changes: [], warnings: [warning], skipped: true }
+        }
         // A file that the cluster refuses must leave no trace in an archive's store.
         if (!dryRun && plan.tests.length > 0) await send(meta, plan, { ...batch, dryRun: true }, signal)
         await runTests(plan, { meta, archives, signal, mayWrite: false })

@@ -14,9 +14,12 @@ export interface ApplyOptions extends CallLimits {
   /**
    * For a file that several machines apply at their start. Skips it if the cluster has had it before, unless the caller
    * goes back to it from a newer one. `digest` names the file in 32 hex digits, and `previous` the caller's last one.
+   * With `onlyAdds`, a file that would change or remove something is skipped permanently, with a warning.
    * Needs `holdfast:ManageAccess`.
    */
-  readonly once?: { readonly digest: string; readonly previous?: string | undefined } | undefined
+  readonly once?:
+    | { readonly digest: string; readonly previous?: string | undefined; readonly onlyAdds?: boolean }
+    | undefined
 }
 
 export interface AppliedChange {

@@ -33,6 +33,7 @@ const archive = {
   proven: { ageMs: 3 * dayMs },
   rehearsal: { outcome: 'passed' },
   late: false,
+  partial: null,
   lost: null,
   failures: [],
 }
@@ -86,7 +87,7 @@ describe('the summary of the status', () => {
 
   it('gives the missing command for each loss', () => {
     const none = { ...counts(0, 0), data: counts(0, 0), metadata: counts(0, 0) }
-    const single = { nodes: [node('a', { disks: [{}] })], meta: [{ machine: 'a' }], tolerance: none }
+    const single = { nodes: [node('a', { disks: [{}] })], meta: [{ machine: 'a' }], tolerance: none, rescue: {} }
     const undo = { horizonMs: 0, defaultPeriodMs: 0, bucketsOn: 0, bucketsOff: 2 }
     expect(protection('a disk', single)).to.match(/^no: .*"holdfast disk add /)
     expect(protection('a machine', single)).to.match(/^no: .*add 2 more: "holdfast server --join /)
@@ -109,7 +110,9 @@ describe('the summary of the status', () => {
       { lost: 'files' },
       { point: { ageMs: 1, state: 'damaged' } },
       { rehearsal: { outcome: 'failed' } },
-      { failures: [{}] },
+      { failures: [{ count: 3 }] },
+      { partial: {} },
+      { rehearsalOverdue: true },
       { settings: { excluded: ['cache'] } },
     ])
       expect(protection('the site', { archives: [{ ...archive, ...gap }] }), JSON.stringify(gap)).to.match(/^partly/)
@@ -132,8 +135,19 @@ describe('the summary of the status', () => {
     expect(protection('a disk', on('x', 'y', 'z'))).to.match(/^yes: any 1 drive/)
   })
 
-  it('advises no drill during a failure', () => {
+  it('does not call the data unprotected while the leader checks it, or safe with one meta node', () => {
+    const tolerance = { ...counts(0, 0), data: counts(0, 0), metadata: counts(1, 1) }
+    for (const loss of ['a disk', 'a machine'])
+      expect(protection(loss, { tolerance, codes: [finding('CHUNKS_CHECKING')] })).to.match(/^unknown: /)
+    const alone = { meta: [{ machine: 'a' }], tolerance: { ...tolerance, data: counts(2, 2), metadata: counts(0, 0) } }
+    expect(protection('a machine', alone)).to.match(/^no: the metadata has no copy/)
+  })
+
+  it('advises no drill during a failure, after a mass delete or while undo lacks space', () => {
     expect(protection('a wrong delete', { verdict: 'degraded' })).to.match(/not proven$/)
+    expect(protection('a wrong delete', { notices: [finding('MASS_DELETE')] })).to.match(/not proven$/)
+    const undo = { ...cluster().undo, limitedBy: 'space' }
+    expect(protection('a wrong delete', { undo })).to.match(/^partly: .*limited by space; not proven$/)
   })
 
   describe('in a failure', () => {
@@ -175,6 +189,31 @@ describe('the summary of the status', () => {
       expect(failureOf(cluster({ codes: [lost, ...codes], nodes, chunks }))?.next).to.equal(
         `keep every drive; ${bringBack}`,
       )
+    })
+
+    it('lets no irreversible step hide a fault', () => {
+      const pending = [finding('VERSION_BEHIND'), finding('DELETES_HELD')]
+      for (const code of ['DISK_FAILING', 'CORRUPTION_FOUND', 'CHUNKS_DEGRADED', 'CHUNKS_RESTORING', 'ARCHIVE_LATE'])
+        expect(failureOf(cluster({ codes: [...pending, finding(code)] }))?.cause).to.equal(code.toLowerCase())
+    })
+
+    it('prefers the advice of a summary to that of its code', () => {
+      for (const [code, facts, next] of [
+        ['META_DOWN', 'meta b does not answer; b has another history', 'keep its directory'],
+        ['META_DIVERGED', 'meta b has a state that differs from a', 'replace the one that is wrong'],
+        ['PUTS_REFUSED', 'new objects are refused: the disks are full', 'add disks or remove objects'],
+      ] as const)
+        expect(failureOf(cluster({ codes: [finding(code, 'critical', `${facts}: ${next}`)] }))).to.include({ next })
+      const brake = finding('STORM_BRAKE', 'critical', 'on hold; ends in 5m or with "holdfast repair resume"')
+      expect(failureOf(cluster({ codes: [brake] }))?.next).to.include('have space')
+    })
+
+    it('says to mount the archive that may have the missing chunks, whatever else is critical', () => {
+      const codes = [finding('META_DOWN', 'critical'), finding('ARCHIVE_NEEDED', 'warning', 'mount it at /mnt'), lost]
+      expect(failureOf(cluster({ codes, chunks }))).to.include({
+        cause: '7 chunks with no available replica',
+        next: `keep every drive; mount it at /mnt; ${bringBack}`,
+      })
     })
 
     it('leads with outdated meta nodes, and has a step for a code without a command and for an unknown one', () => {

@@ -32,9 +32,9 @@ needsDrives().describe('long: the page on recovery', () => {
 
   const next = (part: string, values = {}): string => filled(guide.next(part), values).code
 
-  async function join(host: Host): Promise<void> {
+  async function join(host: Host, command = page.command('--join 10.0.0.1')): Promise<void> {
     const token = await team.first.run(page.command('token create'))
-    await host.run(page.command('--join 10.0.0.1', { '10.0.0.1': team.first.address }), token)
+    await host.run(command.replace('10.0.0.1', team.first.address), token)
     team.servers.push(host)
   }
 
@@ -73,8 +73,8 @@ needsDrives().describe('long: the page on recovery', () => {
   it('logs in to the console with the key that the README names', async () => {
     const key = new Page('../../README').command('admin-key.json')
     const curl = `sudo curl -sSf --cacert ${dataDirectory}/security/certs/ca.pem -H 'content-type: application/json'`
-    const login = `${key} | ${curl} --data-binary @- https://${team.first.address}:7490/api/login`
-    expect(await team.first.run(login)).to.include('"name":"admin"')
+    const login = `${key} | ${curl} --dump-header - --data-binary @- https://${team.first.address}:7490/api/login`
+    expect(await team.first.run(login)).to.match(/^set-cookie: /im)
   })
 
   it('replaces a disk', async () => {
@@ -103,6 +103,13 @@ needsDrives().describe('long: the page on recovery', () => {
     await check()
   })
 
+  it('joins a machine again that has lost only its system disk', async () => {
+    const host = team.servers.pop()!
+    await host.run(`sudo systemctl stop holdfast-server; sudo find ${dataDirectory} -mindepth 1 -delete`)
+    await join(host, page.command('--machine b', { '--machine b': `--machine ${host.machine.name}` }))
+    await check()
+  })
+
   it('takes back a wrong delete with undo, and with the archive', async () => {
     await team.run('holdfast archive run --wait')
     const at = { '2h': new Date().toISOString() }
@@ -120,7 +127,7 @@ needsDrives().describe('long: the page on recovery', () => {
 
   it('restores on the last of three machines', async () => {
     for (const { number } of team.servers.splice(1)) await site.powerOff(number)
-    await untilStatus(/^no (quorum|answer): [^]*^next +Start the missing machines/m)
+    await untilStatus(/^no (quorum|answer): [^]*^next +start the missing machines/m)
     await team.first.run(next('--restore'))
     await team.until('reads', () => team.verify())
     for (const number of [5, 6]) await join(await addMachine(site, number))
@@ -134,7 +141,8 @@ needsDrives().describe('long: the page on recovery', () => {
       await host.run(`sudo systemctl stop holdfast-server; sudo find ${dataDirectory} -mindepth 1 -delete`)
     team.servers = [first!]
     await team.first.run(next('--restore'))
-    for (const host of others) await join(host)
+    const { code } = guide.next('--machine b')
+    for (const host of others) await join(host, code.replace('--machine b', `--machine ${host.machine.name}`))
     await team.until('the takeover', () => team.first.run(page.command('sudo holdfast takeover --yes')))
     await check()
   })

@@ -137,7 +137,7 @@ needsDrives().describe('long: the page on recovery', () => {
 
   it('restores all metadata from the data disks', async () => {
     const [first, ...others] = team.servers
-    for (const host of team.servers)
+    for (const host of team.servers.toReversed())
       await host.run(`sudo systemctl stop holdfast-server; sudo find ${dataDirectory} -mindepth 1 -delete`)
     team.servers = [first!]
     await team.first.run(next('--restore'))

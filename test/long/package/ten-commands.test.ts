@@ -33,14 +33,14 @@ async function bareMachine(net: DebianNetwork, number: number, deb: string): Pro
   return machine
 }
 
-/** Resolves to the screen. `answer` is pasted if the command asks for a secret. */
+/** Resolves to the screen. `answer` is pasted if the command asks for a secret, or if apt asks whether to continue. */
 function type(machine: Debian, command: string, answer = ''): Promise<string> {
   writeFileSync(machine.path('/root/answer'), `${answer}\r`)
   const asUser = quoted(['runuser', '-l', 'reader', '--session-command', command])
   return machine.run(`
     : >screen
     await() { until grep -qE "$1|^Script done" screen; do sleep 0.5; done; }
-    { await 'not shown'; cat answer; await '^Script done'; } | script -qfec ${quoted([asUser])} screen`)
+    { await 'not shown|want to continue'; cat answer; await '^Script done'; } | script -qfec ${quoted([asUser])} screen`)
 }
 
 requires(...debianNeeds, 'aws', boto3).describe(
@@ -92,7 +92,7 @@ requires(...debianNeeds, 'aws', boto3).describe(
       )
 
     it('takes ten commands on the servers and two on the client', async () => {
-      await follow(guide.next('apt install'))
+      await follow(guide.next('apt install'), 'y')
       const printed = await follow(guide.next('--init'))
       token = /HF1\.\S+/.exec(printed)![0]
       const join = guide.next('--join')
@@ -103,8 +103,8 @@ requires(...debianNeeds, 'aws', boto3).describe(
 
       const ofClient = commandsOf(guide.next('scp'))
       const [, folder] = /^scp -r 10\.0\.0\.1:(\w+) \.$/.exec(ofClient[0]!)!
-      client.write('/run/home/copy', await servers[0].run(`runuser -l reader -c 'tar c ${folder}'`))
-      await client.run('cd /run/home; tar xf copy')
+      client.write('/run/home/copy', await servers[0].run(`runuser -l reader -c 'tar c ${folder}' | base64`))
+      await client.run('cd /run/home; base64 -d copy | tar x')
       source = ofClient[1]!
       expect(ofClient).to.have.length(2)
       expect([...typed, ...ofClient].join(' '), 'each line is one command').not.to.match(/[;&|<>`(]/)

@@ -37,6 +37,7 @@ export const runbooks: readonly Runbook[] = [
   ['status', { args: 'status' }],
   ['status --watch', { args: 'status --watch --timeout 1500ms' }],
   ['status --json', { args: 'status --json' }],
+  ['status --details', { args: 'status --details' }],
   ['tasks', { args: 'tasks' }],
   ['tasks --problems', { args: 'tasks --problems' }],
   ['doctor', { args: 'doctor' }],

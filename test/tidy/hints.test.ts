@@ -25,7 +25,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'docs/operating/clients.md': '--host-bucket',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',
   'docs/operating/kubernetes.md': '--set --wait',
-  'docs/operating/package.md': '--compression --maintainer',
+  'docs/operating/package.md': '--arch --compression --maintainer',
   'docs/operating/s3.md': '--endpoint-url',
 }
 

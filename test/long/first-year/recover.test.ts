@@ -141,9 +141,18 @@ needsDrives().describe('long: the page on recovery', () => {
       await host.run(`sudo systemctl stop holdfast-server; sudo find ${dataDirectory} -mindepth 1 -delete`)
     team.servers = [first!]
     await team.first.run(next('--restore'))
-    const { code } = guide.next('--machine b')
-    for (const host of others) await join(host, code.replace('--machine b', `--machine ${host.machine.name}`))
-    await team.until('the takeover', () => team.first.run(page.command('sudo holdfast takeover --yes')))
+    const rejoin = guide.next('--machine b').code
+    for (const host of others) await join(host, rejoin.replace('--machine b', `--machine ${host.machine.name}`))
+    const takeover = page.command('sudo holdfast takeover --yes')
+    await team.until('the takeover', async () => {
+      const { code, stdout } = await team.first.attempt(`${takeover} 2>&1`)
+      if (code === 0) return
+      // The stop can interrupt the deletion of surplus replicas. No other cause is expected, and no object may be lost.
+      expect(stdout).to.match(/^left +deletes .* does not know/m)
+      await team.verify()
+      await team.first.run(page.command('deletes resume --yes'))
+    })
+    await team.first.run(takeover)
     await check()
   })
 

@@ -100,15 +100,25 @@ describe('long: the rehearsal of an export', function () {
     const others = [machine('b'), machine('c')]
     for (const other of others) await other.start(a.joinFlags())
     await a.untilHealthy(3)
-    await a.withStore(async (store) => {
+    // Placement avoids a disk that is slow at the moment, so a may get few of these objects, or none.
+    const halves = await a.withStore(async (store) => {
       await store.buckets.create('halves')
-      for (let key = 0; key < 40; key++) await store.put('halves', String(key), 'text', { replicas: 2 })
+      let held = 0
+      for (let key = 0; key < 40; key++) {
+        await store.put('halves', String(key), 'text', { replicas: 2 })
+        const { chunks } = await store.stat('halves', String(key))
+        held += Number(chunks[0]!.replicas.some(({ node }) => node === 'a'))
+      }
+      await until('any machine may fail', async () => (await store.admin.status()).tolerance?.data.machines === 1)
+      return held
     })
     await untilJournaled(a)
-    const share = /passed .* hold \d\d % of the objects, and a full export needs those of any 2 machines/
-    expect(await a.ok('rehearse'))
+    // The three objects that are left in photos have a replica on every machine.
+    const share = Math.floor((100 * (3 + halves)) / 43)
+    const text = await a.ok('rehearse')
+    expect(text, text)
       .to.include('machine a rehearses')
-      .and.match(share)
+      .and.include(`hold ${share} % of the objects, and a full export needs those of any 2 machines`)
     expect(await codes()).to.eql([])
   })
 })

@@ -224,10 +224,23 @@ export class Disks {
     return this.slots.find((slot) => slot.number === number)
   }
 
-  /** The disk for a new chunk. Number 0 picks the one with most free space, and a suspect one only as a last resort. */
+  /** True while a disk may still get a number. */
+  get #expectsDisk(): boolean {
+    return this.opening > 0 || this.slots.some(({ number, failed }) => number === undefined && !failed)
+  }
+
+  /**
+   * The disk for a new chunk. Number 0 picks the one with most free space, and a suspect one only as a last resort.
+   * A client takes NOT_FOUND for a wrong address and gives up, so a disk that may still open is UNAVAILABLE.
+   */
   forPut(number: DiskNumber): DiskSlot {
     if (number !== 0) {
       const slot = this.find(number)
+      if (slot === undefined && this.#expectsDisk) {
+        throw new StoreError('UNAVAILABLE', 'store a chunk: a disk of this node is still being opened', {
+          outcome: 'definite',
+        })
+      }
       if (slot === undefined) throw new StoreError('NOT_FOUND', `store a chunk: this node has no disk ${number}`)
       if (slot.failed) throw new StoreError('DISK_FAILED', `store a chunk: disk ${number} is out of service`)
       return slot

@@ -65,6 +65,27 @@ describe('a storage node with a disk that is slow to open', () => {
     expect(client.failures.get(1)?.code).equal('NOT_FOUND')
   })
 
+  // A client takes NOT_FOUND for a wrong address, and does not wait.
+  it('lets a put retry until the slow disk is open and has its number', async () => {
+    const { end, client } = await ready()
+    const failureOf = async (request: number, disk: number) => {
+      client.put(request, { id: request, disk }, chunkBytes(100))
+      await until(() => client.answered(request), 'it is answered')
+      return client.failures.get(request)?.code
+    }
+    expect(await failureOf(1, 2)).equal('UNAVAILABLE')
+
+    const registrations: (() => void)[] = []
+    world.meta.registrations = registrations
+    end({ engines: [await world.disk()], faults: [] })
+    await until(() => registrations.length === 1, 'it registers anew')
+    expect(await failureOf(2, 2)).equal('UNAVAILABLE')
+
+    for (const register of registrations) register()
+    await until(() => world.meta.heartbeats().at(-1)?.disks.length === 2, 'it reports both')
+    expect([await failureOf(3, 2), await failureOf(4, 3)]).deep.equal([undefined, 'NOT_FOUND'])
+  })
+
   /** A promise and its resolver. */
   function opening() {
     let end: (engine: DiskEngine) => void = () => undefined

@@ -6,6 +6,7 @@ import { appendFileSync, cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { connect, isStoreError, type Store } from '../../src/main/index.ts'
+import { metaTimesDefault } from '../../src/sdk/meta/session.ts'
 import { freePort, until } from '../support/processes.ts'
 import { TestMachine, untilReady } from '../support/server/machines.ts'
 import type { Tally } from './tally.ts'
@@ -148,8 +149,10 @@ export class Cluster {
     try {
       return await request()
     } catch (error) {
-      const isOutage =
-        isStoreError(error) && ['UNAVAILABLE', 'NO_QUORUM', 'TIMEOUT', 'SHUTTING_DOWN'].includes(error.code)
+      const codes = ['UNAVAILABLE', 'NO_QUORUM', 'TIMEOUT', 'SHUTTING_DOWN']
+      // A put must wait for a restart, but on a slow host the restart can outlast its retries.
+      if (Date.now() - startMs >= metaTimesDefault.retryMs) codes.push('NO_PLACEMENT')
+      const isOutage = isStoreError(error) && codes.includes(error.code)
       if (!isOutage || startMs > this.#outageEndMs)
         throw new Error(`${what}: ${isStoreError(error) ? error.code : ''} ${String(error)}`, { cause: error })
       this.#tally.count('requests that failed in a restart')

@@ -40,7 +40,8 @@ function spawnAdvice(machine: TestMachine, command: string): Running {
  * is stopped before a `holdfast server` command, and one that becomes ready stays running as that machine.
  */
 export async function followAdvice(machine: TestMachine, message: string, options?: AdviceOptions): Promise<string> {
-  const commands = adviceIn(message, options)
+  // A slow server may give the same advice as a warning, and again when it stops.
+  const commands = [...new Set(adviceIn(message, options))]
   expect(commands, `no advice in: ${message}`).not.to.eql([])
   let output = ''
   for (const command of commands) {

@@ -52,9 +52,11 @@ describe('real processes: a health command', () => {
       const { codes } = await cluster.status()
       return codes.some(({ code, summary }) => code === 'NODE_SUSPECT' && summary.includes('s1: fan 3 stands still'))
     })
-    // A client caches placements for up to two seconds.
-    await until('s1 gets no new chunks', async () => !(await holders()).has('s1'))
-    expect([...(await holders())].sort()).to.deep.equal(['s2', 's3', 's4'])
+    // A client caches placements for two seconds. While it avoids a slow node, the suspect one is the last resort.
+    await until('only the others get new chunks', async () => {
+      for (let round = 0; round < 2; round++) expect([...(await holders())].sort()).to.deep.equal(['s2', 's3', 's4'])
+      return true
+    })
     const { nodes, chunks } = await cluster.status()
     expect(nodes.find(({ id }) => id === 's1')).to.include({
       health: 'up',

@@ -243,7 +243,10 @@ describe('holdfast migrate users, judged by MinIO', () => {
     const kept = new Map<string, string[]>()
     const compare = async (name: string): Promise<void> => {
       const [before, after] = await Promise.all([old.allowed(name), moved.allowed(name)])
-      gained.push(...after.filter((one) => !before.includes(one)).map((one) => `${name}: ${one}`))
+      // HeadBucket tells only that the bucket exists and its region, so Holdfast allows it with GetBucketLocation.
+      const heads = before.map((one) => one.replace(/^GET (\S+)\?location$/, 'HEAD $1'))
+      const added = after.filter((one) => !before.includes(one) && !heads.includes(one))
+      gained.push(...added.map((one) => `${name}: ${one}`))
       const missing = before.filter((one) => !after.includes(one))
       if (missing.length > 0) lost.set(name, missing)
       kept.set(name, after)

@@ -1,9 +1,10 @@
 /** A `holdfast server` machine whose data directory is on a drive that hangs, fills up or fails (docs/RULES.md, rule 30). */
 
-import { spawnSync } from 'node:child_process'
-import { rmSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { ballastName } from '../../../src/server/disks/directory-ballast.ts'
 import { type LoopFilesystem, loopFilesystems, mountLoopFilesystem } from '../../support/disk/loop-filesystem.ts'
 import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
@@ -86,15 +87,21 @@ describe('holdfast server: the drive of a meta member', () => {
   it('does not count a member until its full drive has space again', async () => {
     const b = machine('b')
     const filler = join(drive.path, 'filler')
-    spawnSync('sh', [
-      '-c',
-      'fallocate -l $(($(df -B1 --output=avail "$1" | tail -1) - 500000)) "$0"',
-      filler,
-      drive.path,
-    ])
-    await untilNamed(b, /on machine a .*(is full|has space)/)
-    expect((await b.cli('machine maintain c')).stderr).to.include('the cluster would stop')
-    rmSync(filler)
+    writeFileSync(filler, '')
+    try {
+      // The member can append for as long as the server releases ballast, so the filler takes that space too.
+      await until('the ballast is down to the part for the next start', () => {
+        const ballastBytes = statSync(join(drive.path, ballastName)).size
+        const { bavail, bsize } = statfsSync(drive.path)
+        const moreBytes = bavail * bsize - 500_000
+        if (moreBytes > 0) execFileSync('fallocate', ['-o', `${statSync(filler).size}`, '-l', `${moreBytes}`, filler])
+        return ballastBytes <= 8 * 2 ** 20
+      })
+      await untilNamed(b, /on machine a .*(is full|has space)/)
+      expect((await b.cli('machine maintain c')).stderr).to.include('the cluster would stop')
+    } finally {
+      rmSync(filler)
+    }
     await b.untilHealthy(3)
     await put(b)
   })

@@ -42,7 +42,9 @@ class Comparison {
   /** `report` is what the migration said about the caller's policies. */
   async add(who: string, report: string, ask: (store: Probe) => Promise<string[]>): Promise<void> {
     const [before, after] = await Promise.all([ask(this.#stores.old), ask(this.#stores.moved)])
-    const gained = after.filter((one) => !before.includes(one))
+    // HeadBucket tells only that the bucket exists and its region, so Holdfast allows it with GetBucketLocation.
+    const heads = before.map((one) => one.replace(/^\["GET","([^"]+)\?location"]$/, '["HEAD","$1"]'))
+    const gained = after.filter((one) => !before.includes(one) && !heads.includes(one))
     const lost = before.filter((one) => !after.includes(one) && !(claimsTags.test(one) && report.includes(tagsNote)))
     this.allowed += after.length
     if (gained.length + lost.length === 0) return

@@ -61,7 +61,7 @@ export const erasureRepair: readonly Mutant[] = [
   mutant(
     'erasure rule 17: a stripe stays crowded beside a nearly full disk',
     'meta/control/repair/stripes/member-planner.js',
-    { by: 'test', file: 'test/long/space/full-operations.test.js' },
+    test('placement'),
     ['!this.#restoresProtection(facts)', 'true'],
   ),
   mutant(

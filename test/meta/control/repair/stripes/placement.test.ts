@@ -1,6 +1,7 @@
 /** Where repair puts the members of stripes, on the simulated cluster. */
 
 import { expect } from 'chai'
+import { diskSizes } from '../../../../support/erasure/full.ts'
 import { onStripes } from '../../../../support/stripes.ts'
 import { codesOf, config, converted, crash, mostInZone, nodeOf, pause, repaired, whole } from './steps.ts'
 
@@ -55,6 +56,21 @@ describe('placing members of stripes', () => {
       expect(c.leadership.repair.queue.size).to.equal(0)
       for (const stripe of await whole(c)) expect(mostInZone(c, stripe)).to.equal(2)
       expect((await c.store.admin.status()).canLose).to.equal(2)
+    }),
+  )
+
+  it(
+    'separates two members of one node with the space that other moves leave to the puts (erasure rule 17)',
+    onStripes({ config, diskSizes }, async (c) => {
+      await converted(c, 8)
+      await crash(c, 's1', 's2')
+      await c.until('all members are rebuilt', () => repaired(c).length === 4)
+      for (const zone of ['z1', 'z2']) {
+        for (const device of c.addNode(zone).devices) device.fill(device.capacityBytes / 50)
+      }
+      await whole(c)
+      const added = [...c.leadership.topology.disks.values()].filter(({ record }) => ['s7', 's8'].includes(record.node))
+      expect(added.map(({ takesMoves }) => takesMoves)).to.deep.equal([false, false])
     }),
   )
 

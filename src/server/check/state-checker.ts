@@ -38,6 +38,8 @@ const reportMs = 10_000
 const stopPollMs = 2000
 const busyPollMs = 10_000
 const advice = 'See docs/operating/metadata.md, Wrong records'
+/** Ends the problem of a member that a majority has contradicted once. */
+const replacementNotice = '. It is replaced if its next check finds the same'
 const retry = { firstMs: 1000, maxMs: 3_600_000 }
 const noSpaceMsDefault = 600_000
 /** The other member waits 30 s for its reader. */
@@ -268,8 +270,10 @@ export class StateChecker {
         cure: mayRebuild ? 'rebuild' : undefined,
       }
     }
-    // Two backups of a wrong state agree with each other.
-    if (record.problem !== '' && base.index !== record.goodIndex) return { change: { wrongIndex: target.index } }
+    const wasOutvoted = record.problem.endsWith(replacementNotice)
+    // Two backups of a wrong state agree with each other. The second comparison needs no unbroken journal.
+    if (record.problem !== '' && !wasOutvoted && base.index !== record.goodIndex)
+      return { change: { wrongIndex: target.index } }
     const passed = { goodIndex: target.index, problem: '', wantsRebuild: false }
     const peers = meta.filter(({ id, role }) => id !== memberId && ['leader', 'follower'].includes(role))
     const hasAll = peers.length === meta.length - 1 && meta.every(({ reachable }) => reachable)
@@ -280,7 +284,11 @@ export class StateChecker {
     if (verdict === 'confirmed') return { change: { ...passed, isCompared: true } }
     const details = found.map((one, at) => `${peers[at]?.id} in ${one.count}`).join(' and from ')
     const problem = `the state of meta node ${memberId} differs from that of ${details} of its records`
-    return { change: { ...passed, isCompared: false, problem }, cure: verdict === 'outvoted' ? 'replace' : undefined }
+    const change = { ...passed, isCompared: false, problem }
+    if (verdict === 'undecided') return { change }
+    if (wasOutvoted) return { change, cure: 'replace' }
+    // The others may share a wrong record that their own next check removes. A replacement would copy it.
+    return { change: { ...change, problem: problem + replacementNotice } }
   }
 
   /** Undefined if a member or the journal fails. The next check then tries again. */

@@ -52,4 +52,10 @@ export const wrongState: readonly Mutant[] = [
     ' && checksum === one.checksum',
     '',
   ]),
+  mutant(
+    'state check rule 5: one comparison replaces a member',
+    'server/check/state-checker.js',
+    { by: 'cluster', recovery: true },
+    ['if (wasOutvoted)', 'if (true)'],
+  ),
 ]

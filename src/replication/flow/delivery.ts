@@ -80,7 +80,9 @@ export class Delivery {
       )
       const isRestored = copied?.outcome === 'applied' && (step.action === 'remove' || step.action === 'restore')
       if (isRestored) await this.#note(step, 'one site removed the version while the other changed it; both keep it')
-      if (earlier !== undefined) parked.remove(this.direction, step)
+      // A parked removal of a two-way rule may still have to copy the version that this update did not find.
+      const isOwed = earlier?.action === 'remove' && copied?.outcome === 'absent'
+      if (earlier !== undefined && !isOwed) parked.remove(this.direction, step)
       return isRestored ? undefined : copied
     } catch (error) {
       if (!isObjectError(error)) throw error

@@ -67,8 +67,9 @@ export async function runStep(link: Link, step: Step, deletes: boolean, back?: L
   if (back === undefined) return undefined
   // The other site has a change that the removal had not seen, so both keep the version.
   if (outcome === 'superseded') return copy(back, { ...step, action: 'copy', replace: undefined }, true, link)
-  if (action === 'remove') await removeAgain(back, step)
-  return undefined
+  if (action !== 'remove' || (await removeAgain(back, step))?.outcome !== 'superseded') return undefined
+  // The version came back and was then changed here. That change cannot be delivered without the version.
+  return copy(link, { ...step, action: 'copy', replace: undefined }, true, back)
 }
 
 async function copy(link: Link, step: Step, deletes: boolean, back: Link | undefined): Promise<Copied> {
@@ -107,10 +108,10 @@ async function remove({ destination, session, signal }: Link, step: Step): Promi
 }
 
 /** Removes a deleted version at its own site again, if a synchronization or a repeated put has copied it back. */
-async function removeAgain(back: Link, step: Step): Promise<void> {
+async function removeAgain(back: Link, step: Step): Promise<Imported | undefined> {
   const { store, bucket } = back.destination
   const version = await store.replica.version(bucket, step, { signal: back.signal })
-  if (version?.sequence === step.sequence) await remove(back, step)
+  return version?.sequence === step.sequence ? remove(back, step) : undefined
 }
 
 const objectCodes: readonly ErrorCode[] = [

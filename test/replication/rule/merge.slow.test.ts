@@ -72,6 +72,35 @@ describe('concurrent changes of a version', () => {
     }),
   )
 
+  for (const isFull of [false, true]) {
+    it(
+      `reach both sites if it was deleted and copied back before${isFull ? ', once a quota allows' : ''}`,
+      onPair({ near: locked, twoWay: true }, async (pair) => {
+        const { store } = pair
+        const name = { key: 'a', versionId: (await pair.put('far', 'a'))! }
+        await pair.put('far', 'b')
+        await pair.paused(async () => {
+          await store.remove('near', [name])
+          // A replicator repeats this put after a crash.
+          const { id } = (await store.replica.pairing('near'))!
+          // The list's revision is a Raft index like a generation, and lies between the last lease and the next.
+          const { revision: generation } = await store.admin.jobs.list()
+          const session = await store.replica.open('near', { id, generation })
+          await session.put((await store.replica.read('far', name))!.object!.attributes, new Uint8Array())
+          await store.update('near', 'a', { legalHold: true })
+          if (isFull) await store.admin.quotas.set('far', { objectsMax: 1 })
+        })
+        if (isFull) {
+          expect(await pair.lag()).to.include({ parked: 1 })
+          await store.admin.quotas.set('far', { objectsMax: 9 })
+          await pair.site.sleep(30_000)
+        }
+        for (const bucket of both) expect(await store.head(bucket, 'a'), bucket).to.include({ legalHold: true })
+        expect(await pair.differences()).to.equal(0)
+      }),
+    )
+  }
+
   for (const [deleting, retaining] of [both, both.toReversed()]) {
     it(
       `do not bring back a version that was deleted at ${deleting} while ${retaining} retains its copy`,

@@ -3,10 +3,10 @@
 import { expect } from 'chai'
 import { command, versionOf } from '../../src/core/meta/schema/commands.ts'
 import { newestVersion } from '../../src/model/version.ts'
-import { release010, release020, release030, release040, release050 } from '../support/released.ts'
+import { release010, release020, release030, release040, release050, release060 } from '../support/released.ts'
 import { commandsOf } from './random-commands.ts'
 
-const releases = [release010, release020, release030, release040, release050]
+const releases = [release010, release020, release030, release040, release050, release060]
 /** Only a later build writes these, and a cluster that has applied one does not return to 0.1.0. */
 const leavingVersionOne = ['raiseVersion', 'recovered']
 

@@ -13,7 +13,7 @@ import { metaOptions, storageOptions } from '../../src/config/options.ts'
 import * as sdk from '../../src/main/index.ts'
 import { metricTable } from '../../src/model/metrics.ts'
 import { cliPath, freePort, runCommand } from '../support/processes.ts'
-import { type Release, release020, release030, release040, release050 } from '../support/released.ts'
+import { type Release, release020, release030, release040, release050, release060 } from '../support/released.ts'
 
 /** `atLeast` shows that the release's names were really found. */
 function expectKept(released: readonly string[], current: readonly string[], atLeast: number): void {
@@ -175,3 +175,4 @@ describe('the names of the release 0.2.0', () => describeNames(release020))
 describe('the names of the release 0.3.0', () => describeNames(release030))
 describe('the names of the release 0.4.0', () => describeNames(release040))
 describe('the names of the release 0.5.0', () => describeNames(release050))
+describe('the names of the release 0.6.0', () => describeNames(release060))

@@ -129,3 +129,8 @@ export async function release040(): Promise<Release> {
 export async function release050(): Promise<Release> {
   return await unpack('holdfast-0.5.0.tar.br', brotliDecompressSync)
 }
+
+/** Version 0.6.0 (commit eeeb4895), which knows cluster version 6. tools/pack-release.sh reproduces its fixture. */
+export async function release060(): Promise<Release> {
+  return await unpack('holdfast-0.6.0.tar.br', brotliDecompressSync)
+}

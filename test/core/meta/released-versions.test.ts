@@ -1,5 +1,5 @@
 /**
- * Cluster versions 3 to 5 behave the same in this build and in their releases: equal commands give equal replies, bytes and
+ * Cluster versions 3 to 6 behave the same in this build and in their releases: equal commands give equal replies, bytes and
  * digests. Both can therefore be members of one cluster, and a node can be rolled back.
  */
 
@@ -10,7 +10,7 @@ import type { StoredAttributes } from '../../../src/core/meta/schema/attributes.
 import { bucketKeys, documentRecord, noSettings } from '../../../src/core/meta/schema/bucket-settings.ts'
 import { type Command, decodeCommand, type Reply } from '../../../src/core/meta/schema/commands.ts'
 import { commandsOf, randomCommand } from '../../compatibility/random-commands.ts'
-import { type Release, release030, release040, release050 } from '../../support/released.ts'
+import { type Release, release030, release040, release050, release060 } from '../../support/released.ts'
 import { plain, type Released, replay, rows, stateMachineOf } from './released-apply.ts'
 import { type Body, bucket, pairingId, Site } from './replica/site.ts'
 import { play, step } from './walker.ts'
@@ -181,3 +181,5 @@ describe('cluster version 4 gives the same state, replies and digest in the rele
   describeVersion(4, release040))
 describe('cluster version 5 gives the same state, replies and digest in the release 0.5.0', () =>
   describeVersion(5, release050))
+describe('cluster version 6 gives the same state, replies and digest in the release 0.6.0', () =>
+  describeVersion(6, release060))

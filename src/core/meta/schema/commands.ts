@@ -370,8 +370,9 @@ export type AccessCommand = Extract<Command, { kind: keyof typeof accessCommands
 /** Commands of cluster version 4 have this tag or a higher one. */
 const versionFourTagMin = 300
 const versionFiveTagMin = 500
-/** Version 5 is released, so a new command takes a tag from here on. */
 const versionSixTagMin = 1000
+/** Version 6 is released, so a new command takes a tag from here on. */
+const versionSevenTagMin = 1500
 
 const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(accessCommands),
@@ -400,6 +401,7 @@ export function isAccessCommand(value: Command): value is AccessCommand {
  * recovery commands need no version there.
  */
 export function versionOf(kind: Command['kind'], recovered: boolean): number {
+  if (commands[kind].tag >= versionSevenTagMin) return 7
   if (commands[kind].tag >= versionSixTagMin) return 6
   if (commands[kind].tag >= versionFiveTagMin) return 5
   if (commands[kind].tag >= versionFourTagMin) return 4

@@ -4,4 +4,4 @@
  */
 
 /** Newest version that this binary supports. */
-export const newestVersion = 6
+export const newestVersion = 7

@@ -29,7 +29,7 @@ import { orDamage } from '../metadata/repair-state.ts'
 import { describeDifferences, type Differences, mayReplace } from './compare.ts'
 import { compareWithPeer } from './peers.ts'
 import { isReached, judgeByPeers, mayStop, planCheck } from './plan.ts'
-import { type CheckRecord, readCheck, writeCheck } from './record.ts'
+import { changed, type CheckRecord, outvoted, readCheck, wasOutvoted, writeCheck } from './record.ts'
 import { piecesOf } from './replay.ts'
 import { checkStoreName, ScratchState } from './scratch-state.ts'
 
@@ -38,8 +38,6 @@ const reportMs = 10_000
 const stopPollMs = 2000
 const busyPollMs = 10_000
 const advice = 'See docs/operating/metadata.md, Wrong records'
-/** Ends the problem of a member that a majority has contradicted once. */
-const replacementNotice = '. It is replaced if its next check finds the same'
 const retry = { firstMs: 1000, maxMs: 3_600_000 }
 const noSpaceMsDefault = 600_000
 /** The other member waits 30 s for its reader. */
@@ -219,7 +217,7 @@ export class StateChecker {
       .finally(() => (this.#inUse = []))
     // A start of the meta node may have replaced the state meanwhile.
     if (JSON.stringify(await this.#record()) !== JSON.stringify(record)) return
-    await writeCheck(this.#stores.files, { ...record, ...change })
+    await writeCheck(this.#stores.files, changed(record, change))
     if (change.problem) log.error('the metadata is wrong', { reason: change.problem })
     if (cure !== undefined) this.#restart = { cure, bytes: target.bytes }
     if (change.goodIndex === target.index) log.info('metadata backup checked', { file: target.file })
@@ -260,7 +258,7 @@ export class StateChecker {
     if (!(await state.advance(journals, { index: target.index, digest: target.digest ?? 0 })))
       throw new StoreError('CORRUPT', `no intact journal leads to ${target.file}`)
     const differences = await state.compare(piecesOf(this.#own(target), state.pause))
-    const { meta } = await this.#options.admin.status({ signal: this.#signal })
+    const { meta, clusterVersion } = await this.#options.admin.status({ signal: this.#signal })
     const { memberId } = this.#options
     if (differences.count > 0) {
       const mayRebuild = mayReplace(differences, meta.length === 1, false) && this.#rebuiltIndex !== base.index
@@ -270,9 +268,8 @@ export class StateChecker {
         cure: mayRebuild ? 'rebuild' : undefined,
       }
     }
-    const wasOutvoted = record.problem.endsWith(replacementNotice)
     // Two backups of a wrong state agree with each other. The second comparison needs no unbroken journal.
-    if (record.problem !== '' && !wasOutvoted && base.index !== record.goodIndex)
+    if (record.problem !== '' && !wasOutvoted(record) && base.index !== record.goodIndex)
       return { change: { wrongIndex: target.index } }
     const passed = { goodIndex: target.index, problem: '', wantsRebuild: false }
     const peers = meta.filter(({ id, role }) => id !== memberId && ['leader', 'follower'].includes(role))
@@ -286,9 +283,9 @@ export class StateChecker {
     const problem = `the state of meta node ${memberId} differs from that of ${details} of its records`
     const change = { ...passed, isCompared: false, problem }
     if (verdict === 'undecided') return { change }
-    if (wasOutvoted) return { change, cure: 'replace' }
+    if (wasOutvoted(record)) return { change, cure: 'replace' }
     // The others may share a wrong record that their own next check removes. A replacement would copy it.
-    return { change: { ...change, problem: problem + replacementNotice } }
+    return { change: { ...change, ...outvoted(problem, clusterVersion) } }
   }
 
   /** Undefined if a member or the journal fails. The next check then tries again. */

@@ -29,7 +29,7 @@ import type { Kv } from '../../ports/kv.ts'
 import type { StoredBackup } from '../backups/disk.ts'
 import { readStart } from '../backups/standing.ts'
 import { compareImages, describeDifferences, type Differences, mayReplace } from '../check/compare.ts'
-import { type CheckRecord, readCheck, writeCheck } from '../check/record.ts'
+import { changed, type CheckRecord, readCheck, writeCheck } from '../check/record.ts'
 import { applyUpTo, isUnreadable, noPause, piecesOf, replayUpTo } from '../check/replay.ts'
 import { checkStoreName } from '../check/scratch-state.ts'
 import { findJournals, type StoredJournal } from '../journal/stored.ts'
@@ -256,7 +256,7 @@ class Rebuild {
     if (!(await activateState(this.#context, this.#log, found, `wrong${extent} (${this.#doubt.reason})`))) return false
     const indexes = { goodIndex: base?.index ?? applied.index + 1, wrongIndex: applied.index }
     const isCompared = check.isCompared && base?.index === check.goodIndex
-    await writeCheck(stores.files, { ...check, ...indexes, isCompared, problem: '', wantsRebuild: false })
+    await writeCheck(stores.files, changed(check, { ...indexes, isCompared, problem: '', wantsRebuild: false }))
     await stores.files.remove(failureFile)
     return true
   }

@@ -450,8 +450,21 @@ export interface HealthFinding {
   readonly code: HealthCodeName
   readonly severity: 'notice' | 'warning' | 'critical'
   readonly summary: string
+  /** The part of `summary` that says what is wrong. `withAdvice` builds it. */
+  readonly cause?: string
+  /** The part of `summary` that says what to do. Without it, the advice of the code applies. */
+  readonly next?: string
+  /** Page of docs/operating, if it is not that of the code. */
+  readonly page?: string
   /** What it is about, so that an alert is sent for each further one. It stays on the leader. */
   readonly subjects?: readonly string[]
+}
+
+export type AdvisedText = Required<Pick<HealthFinding, 'summary' | 'cause' | 'next'>>
+
+/** The texts of a finding that has its own advice. */
+export function withAdvice(cause: string, next: string, separator = ': '): AdvisedText {
+  return { summary: `${cause}${separator}${next}`, cause, next }
 }
 
 /** Undefined for an unknown code from a newer leader. */

@@ -271,15 +271,24 @@ function toleranceOf({ data, metadata }: holdfast.v1.FailureTolerance): FailureT
   return combineTolerance(pick(present(data, 'data'), ...fields), pick(present(metadata, 'metadata'), ...fields))
 }
 
+function findingOf(finding: holdfast.v1.HealthCode): ClusterStatus['codes'][number] {
+  return {
+    ...pick(finding, 'code', 'severity', 'summary'),
+    ...(finding.cause !== '' && pick(finding, 'cause')),
+    ...(finding.next !== '' && pick(finding, 'next')),
+    ...(finding.page !== '' && pick(finding, 'page')),
+  }
+}
+
 export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
   const chunks = present(reply.chunks, 'chunks')
   return {
     ...pick(reply, 'verdict', 'summary'),
     codes: reply.codes.map((code) => ({
-      ...pick(code, 'code', 'severity', 'summary'),
+      ...findingOf(code),
       ...(code.coveredBy !== '' && pick(code, 'coveredBy')),
     })),
-    notices: reply.notices.map((code) => pick(code, 'code', 'severity', 'summary')),
+    notices: reply.notices.map(findingOf),
     ...pick(reply, 'canLose', 'clusterId', 'clusterVersion', 'objects', 'bytes'),
     tolerance: reply.tolerance ? toleranceOf(reply.tolerance) : null,
     meta: membersOf(reply.meta),

@@ -84,10 +84,15 @@ export function causesFirst<One extends Finding>(findings: readonly One[]): One[
 }
 
 /** The advice in a summary is more specific than that of its code, which is therefore only the fallback. */
-function splitAdvice({ code, summary }: Finding): Pick<Failure, 'cause' | 'next'> {
+function splitAdvice(finding: Finding): Pick<Failure, 'cause' | 'next'> {
+  const { cause = finding.summary, next } = finding.cause === undefined ? partsOfOlder(finding) : finding
+  return { cause, next: next ?? adviceOf(finding.code)?.act.replaceAll('`', '"') ?? 'run "holdfast doctor"' }
+}
+
+/** A leader of release 0.6 or older sends only the summary. */
+function partsOfOlder({ summary }: Finding): Pick<Finding, 'cause' | 'next'> {
   const at = summary.search(adviceStart)
-  if (at > 0) return { cause: summary.slice(0, at), next: summary.slice(at + 2) }
-  return { cause: summary, next: adviceOf(code)?.act.replaceAll('`', '"') ?? 'run "holdfast doctor"' }
+  return at > 0 ? { cause: summary.slice(0, at), next: summary.slice(at + 2) } : {}
 }
 
 interface Stopped {

@@ -185,6 +185,12 @@ export interface ClusterStatus {
     readonly summary: string
     /** The code that reports the cause of this one, such as `MACHINE_DOWN`. A view for people shows only the cause. */
     readonly coveredBy?: string
+    /** The part of `summary` that says what is wrong. Absent from a leader of release 0.6 or older. */
+    readonly cause?: string
+    /** The part of `summary` that says what to do. Absent if the advice of the code applies. */
+    readonly next?: string
+    /** Page of docs/operating. Absent if it is that of the code. */
+    readonly page?: string
   }[]
   /** Findings that do not affect the verdict. */
   readonly notices: ClusterStatus['codes']

@@ -8,6 +8,7 @@ import type { KvTableFiles } from '../ports/kv.ts'
 import type { Crypto } from '../ports/security/crypto.ts'
 import type { BackupDisk } from '../server/backups/disk.ts'
 import type { OnWork } from '../server/restore/progress.ts'
+import type { Coverage } from './coverage.ts'
 
 export interface ExportEnv extends Pick<Env, 'clock' | 'hasher' | 'erasureKernel'> {
   readonly crypto: Crypto
@@ -31,6 +32,8 @@ export interface ChunkSource {
   absentDisks(chunk: PageChunk): Promise<string[]>
   /** Looks in the places that take long to search. */
   searchFurther(): Promise<void>
+  /** What the source shows of changes and data that the metadata lacks. */
+  coverage(): Promise<Coverage>
 }
 
 /** The metadata at one time, and the chunks that go with it. */

@@ -21,6 +21,20 @@ function timeOf(wanted: string | number): number {
   throw new StoreError('INVALID_ARGUMENT', `the time ${quote(wanted)} is not valid: ${advice}`)
 }
 
+/** The ids of the unreadable points that `choosePoint` may have passed over for `chosen`. Their changes are left behind. */
+export function passedPoints(
+  { points, unreadable }: PointList,
+  chosen: ListedPoint,
+  idOrTime?: string | number,
+): string[] {
+  if (chosen.id === idOrTime) return []
+  const untilMs = idOrTime === undefined || idOrTime === 'latest' ? Infinity : timeOf(idOrTime)
+  // A point is stored after its time. So the first one that was stored after `untilMs` may be meant too.
+  const later = [...points.filter(({ state }) => state !== 'draft'), ...unreadable].map(({ storedMs }) => storedMs)
+  const lastMs = Math.min(...later.filter((storedMs) => storedMs > untilMs))
+  return unreadable.filter(({ storedMs }) => storedMs >= chosen.storedMs && storedMs <= lastMs).map(({ id }) => id)
+}
+
 /**
  * The point with this id, or the newest one up to this time (ISO 8601 or milliseconds), or the newest. Never a draft.
  * `hasOtherKeys`: another machine may have more keys, so a point that only may be meant is left to it too.

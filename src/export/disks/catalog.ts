@@ -1,7 +1,7 @@
 /** Where the disks have, or had, a copy of each chunk. It lives in the scratch store, so its size takes no memory. */
 
 import { Semaphore } from '../../base/async/semaphore.ts'
-import { equalBytes } from '../../base/bytes.ts'
+import { equalBytes, getU64 } from '../../base/bytes.ts'
 import { decode, encode, list, struct, type TypeOf, uint } from '../../base/schema.ts'
 import { type PageChunk, root } from '../../core/meta/schema/records.ts'
 import type { ChunkId } from '../../model/ids.ts'
@@ -51,6 +51,10 @@ function withCopy(known: readonly Copy[], copy: Copy): Copy[] {
   return [...known.filter((one) => one.disk !== disk), ...own.slice(0, copiesMax)]
 }
 
+function isCurrent(copy: Copy, all: readonly Copy[]): boolean {
+  return copy.order > 0 && all.every(({ disk, order }) => disk !== copy.disk || order <= copy.order)
+}
+
 export class Catalog {
   readonly #kv: Kv
   /** An addition reads what the one before it wrote. */
@@ -77,10 +81,21 @@ export class Catalog {
   /** The copies with this length and root. After a restore of the metadata, an id may also have other content. */
   copiesOf({ id, length, root: wanted }: PageChunk): Candidate[] {
     const all = this.#recorded(id)
-    const isLatest = (copy: Copy): boolean => all.every(({ disk, order }) => disk !== copy.disk || order <= copy.order)
     return all
       .filter((copy) => copy.length === length && equalBytes(copy.root, wanted))
-      .map((copy) => ({ ...copy, isCurrent: copy.order > 0 && isLatest(copy) }))
+      .map((copy) => ({ ...copy, isCurrent: isCurrent(copy, all) }))
+  }
+
+  /** The chunks with an id in this range that a disk has not deleted, in the order of their ids. */
+  async *stored(first: ChunkId, end: ChunkId): AsyncGenerator<Pick<PageChunk, 'id' | 'length'>> {
+    for await (const { key, value } of this.#kv.iterate({
+      gte: scratchKeys.copies(first),
+      lt: scratchKeys.copies(end),
+    })) {
+      const all = decode(copiesRecord, value)
+      const copy = all.find((one) => one.length > 0 && isCurrent(one, all))
+      if (copy !== undefined) yield { id: getU64(key, 1), length: copy.length }
+    }
   }
 
   #recorded(id: ChunkId): readonly Copy[] {

@@ -6,28 +6,41 @@
 
 import { readAhead } from '../../archive/store/read-ahead.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
+import { decode } from '../../base/schema.ts'
 import type { Sum } from '../../core/chunk/sums.ts'
 import { plainKernel } from '../../core/erasure/field.ts'
 import { recordsOf } from '../../core/meta/history/read.ts'
-import { keys } from '../../core/meta/schema/keys.ts'
-import { diskRecord, nodeRecord, type PageChunk, rawChunkRecord } from '../../core/meta/schema/records.ts'
+import { keys, prefixEnd } from '../../core/meta/schema/keys.ts'
+import {
+  type DiskRecord,
+  diskRecord,
+  nodeRecord,
+  type PageChunk,
+  rawChunkRecord,
+} from '../../core/meta/schema/records.ts'
 import { StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import type { Kv } from '../../ports/kv.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
 import { chunkMemory } from '../chunk-memory.ts'
+import type { Coverage } from '../coverage.ts'
 import type { BareDisk, ChunkSource, ExportEnv } from '../types.ts'
 import { Catalog } from './catalog.ts'
 import { CopyReader, matchesRoot, type Salvaged } from './copies.ts'
 import { DiskSearch } from './search.ts'
+import type { LoadedState } from './state.ts'
 import { decodeBlocks, stripeOf } from './stripes.ts'
+import { countUnnamed } from './unnamed.ts'
 
 /** Each holds one table of its index in memory. */
 const indexesAtOnce = 4
 const logsAtOnce = 16
 
+type State = Pick<LoadedState, 'kv' | 'gaps' | 'later'>
+
 export class DiskSource implements ChunkSource {
   readonly #env: ExportEnv
+  readonly #state: State
   readonly #kv: Kv
   readonly #sum: Sum
   readonly #catalog: Catalog
@@ -36,8 +49,10 @@ export class DiskSource implements ChunkSource {
   /** A decode holds all members of its stripe. */
   readonly #decoding = new Semaphore(1)
 
-  private constructor(env: ExportEnv, kv: Kv, disks: readonly BareDisk[]) {
+  private constructor(env: ExportEnv, state: State, disks: readonly BareDisk[]) {
+    const { kv } = state
     this.#env = env
+    this.#state = state
     this.#kv = kv
     this.#sum = (bytes, out, at) => env.hasher.sumInto(bytes, out, at)
     this.#catalog = new Catalog(kv)
@@ -49,8 +64,8 @@ export class DiskSource implements ChunkSource {
    * Reads each index, and the log after its checkpoint. Call it after the state is loaded: a running node then has all
    * chunks of that state. Rejects with INCOMPATIBLE_VERSION.
    */
-  static async open(env: ExportEnv, { kv }: { readonly kv: Kv }, disks: readonly BareDisk[]): Promise<DiskSource> {
-    const source = new DiskSource(env, kv, disks)
+  static async open(env: ExportEnv, state: State, disks: readonly BareDisk[]): Promise<DiskSource> {
+    const source = new DiskSource(env, state, disks)
     try {
       let done = 0
       const onRecords = (count: number): void => {
@@ -119,15 +134,32 @@ export class DiskSource implements ChunkSource {
       .flatMap(({ disk, state }) => (state === 'missing' || state === 'deleting' ? [] : disk))
     return [...new Set(numbers)].flatMap((number) => {
       const disk = records.get(keys.disk(number), diskRecord)
-      if (disk === undefined || this.#disks.some(({ diskId }) => diskId === disk.id)) return []
-      const machine = records.get(keys.node(disk.node), nodeRecord)?.machine
-      const owner = machine === undefined ? `node ${disk.node}` : `machine ${machine}`
-      return `${disk.path || `disk ${disk.id}`} of ${owner}${disk.serial ? ` (serial ${disk.serial})` : ''}`
+      return disk === undefined || this.#isGiven(disk) ? [] : this.#describe(disk)
     })
+  }
+
+  async coverage(): Promise<Coverage> {
+    const otherDisks: string[] = []
+    for await (const { value } of this.#kv.iterate({ gte: keys.disk(0), lt: prefixEnd('k') })) {
+      const disk = decode(diskRecord, value)
+      if (!disk.removed && !this.#isGiven(disk)) otherDisks.push(this.#describe(disk))
+    }
+    const { gaps, later } = this.#state
+    return { gaps, unnamed: await countUnnamed(this.#kv, this.#catalog, later), otherDisks: otherDisks.sort() }
   }
 
   async close(): Promise<void> {
     for (const { extents } of this.#disks) extents.close()
+  }
+
+  #isGiven({ id }: DiskRecord): boolean {
+    return this.#disks.some(({ diskId }) => diskId === id)
+  }
+
+  #describe(disk: DiskRecord): string {
+    const machine = recordsOf(this.#kv).get(keys.node(disk.node), nodeRecord)?.machine
+    const owner = machine === undefined ? `node ${disk.node}` : `machine ${machine}`
+    return `${disk.path || `disk ${disk.id}`} of ${owner}${disk.serial ? ` (serial ${disk.serial})` : ''}`
   }
 
   #isStored(chunk: PageChunk): boolean {

@@ -4,6 +4,7 @@ import type { Table } from '../../archive/types.ts'
 import type { JournalBatch } from '../../core/backup/journal-format.ts'
 import { formatDate } from '../../core/auth/dates.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
+import { readApplied } from '../../core/meta/view.ts'
 import { stateName } from '../../meta/state/machine.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { shortList } from '../../model/short-list.ts'
@@ -13,9 +14,12 @@ import type { BackupDisk } from '../../server/backups/disk.ts'
 import { type FileBatch, readJournalFile } from '../../server/journal/file.ts'
 import { StoredJournal } from '../../server/journal/stored.ts'
 import { FurthestState, type NamedSource } from '../../server/restore/furthest-state.ts'
+import { describeTrace, findTraces, type HistoryTrace, laterThan } from '../../server/restore/later-changes.ts'
 import { checkOneCluster, doing, faultOf, type Survey, surveyDisks } from '../../server/restore/survey.ts'
+import type { Gap } from '../coverage.ts'
 import { tableOf } from '../scratch.ts'
 import type { ExportEnv } from '../types.ts'
+import type { LaterChanges } from './unnamed.ts'
 
 /** A running server may prune a backup between its verification and its load. */
 const attemptsMax = 3
@@ -32,6 +36,7 @@ export interface LoadedState {
   readonly kv: Kv
   readonly records: Table
   readonly clusterId: string
+  readonly incarnation: number
   /** The last entry that was applied, and its time. */
   readonly index: number
   readonly timeMs: number
@@ -40,6 +45,9 @@ export interface LoadedState {
   readonly file: string
   /** One line for each disk or file that could not be used. */
   readonly warnings: readonly string[]
+  /** The wanted changes that the disks prove, and the state lacks. */
+  readonly gaps: readonly Gap[]
+  readonly later: LaterChanges
 }
 
 /** A journal without the batches after its `end`. */
@@ -88,9 +96,8 @@ async function headOf({ hasher }: ExportEnv, bytes: AsyncIterable<Uint8Array>): 
 }
 
 /** Throws WRONG_CLUSTER, also for disks without an identity, and INVALID_ARGUMENT for a time before every backup. */
-async function surveyUntil(env: ExportEnv, disks: readonly BackupDisk[], options: StateOptions): Promise<Survey> {
+async function surveyUntil(env: ExportEnv, survey: Survey, options: StateOptions): Promise<Survey> {
   const { atMs = Number.POSITIVE_INFINITY, named } = options
-  const survey = await surveyDisks(disks, true)
   const note = (clusterId: string | undefined, path: string): void => {
     if (clusterId !== undefined && !survey.clusters.has(clusterId)) survey.clusters.set(clusterId, path)
   }
@@ -117,14 +124,54 @@ async function surveyUntil(env: ExportEnv, disks: readonly BackupDisk[], options
   }
 }
 
+/** True if a journal continues the state with a batch from after `atMs`. No change up to that time is then missing. */
+async function reaches(kv: Kv, journals: readonly StoredJournal[], atMs: number): Promise<boolean> {
+  const { index, digest } = readApplied(kv)
+  for (const journal of journals.filter(({ startIndex, end }) => startIndex <= index && end.timeMs > atMs)) {
+    try {
+      for await (const { start, end } of journal.scan(index)) {
+        if (end.index === index) continue
+        // A backup may lie inside a batch.
+        const continues = start.index === index ? start.digest === digest : start.index < index
+        if (continues && end.timeMs > atMs) return true
+        break
+      }
+    } catch (error) {
+      unlessDamaged(error)
+    }
+  }
+  return false
+}
+
+/** One for each kind, because every disk has a mark and may have several backups. */
+function gapsOf(later: readonly HistoryTrace[], { named }: StateOptions): Gap[] {
+  const source = named === undefined ? '' : 'leave out --backup if the disks have their own backups. Otherwise '
+  const advice = `${source}add the other disks of the machines that ran a meta node, and repeat the command`
+  return later
+    .filter((trace) => trace === later.find(({ kind }) => kind === trace.kind))
+    .map((trace) => ({ kind: trace.kind, problem: describeTrace(trace), advice }))
+}
+
+/** A stop in good order counts only at the very end of the state, because the server may have started again. */
+function laterChangesOf(
+  journals: readonly StoredJournal[],
+  traces: readonly HistoryTrace[],
+  index: number,
+): LaterChanges {
+  if (!traces.some(({ kind }) => kind === 'mark')) return 'unknown'
+  return journals.some(({ isComplete, end }) => isComplete && end.index === index) ? 'none' : 'last-moment'
+}
+
 async function load(
   env: ExportEnv,
   scratch: KvFactory,
   disks: readonly BackupDisk[],
   options: StateOptions,
 ): Promise<LoadedState> {
-  const { named } = options
-  const survey = await surveyUntil(env, disks, options)
+  const { atMs, named } = options
+  const whole = await surveyDisks(disks, true)
+  const survey = await surveyUntil(env, whole, options)
+  const traces = await findTraces(disks, whole)
   if (survey.backups.length === 0 && named?.kind !== 'backup') {
     const reasons = survey.skipped.length === 0 ? '' : ` (${shortList(survey.skipped)})`
     const advice = 'add the other disks of a machine that ran a meta node, or give --backup FILE'
@@ -145,14 +192,20 @@ async function load(
     .filter(({ end }) => end.index > applied.index)
     .map((journal) => `${journal.file} has changes up to ${formatDate(journal.end.timeMs)} that were not replayed`)
   const kv = await scratch.open(stateName)
+  const own = whole.journals.filter(({ end }) => end.incarnation === incarnation)
+  const isReached = atMs !== undefined && (await reaches(kv, own, atMs))
+  const gaps = isReached ? [] : gapsOf(laterThan(kv, { incarnation, index: applied.index }, traces), options)
   return {
     kv,
     records: tableOf(kv),
     clusterId: start.clusterId,
+    incarnation,
     index: applied.index,
     timeMs: Math.max(applied.timeMs, applied.index === start.index ? start.createdMs : 0),
     objects: applied.objects,
     file,
+    gaps,
+    later: isReached ? 'unwanted' : gaps.length > 0 ? 'unknown' : laterChangesOf(own, traces, applied.index),
     warnings: [
       ...new Set([...search.skipped, ...problems, ...journals.flatMap(({ damage }) => damage ?? []), ...unreached]),
     ],

@@ -1,7 +1,8 @@
 /**
  * Writes the files of an export. All that is easy to find comes first. Only then does the source search for the rest.
  *
- * Invariant: when `run` resolves, each wanted object is in the target, or among the failures.
+ * Invariant: when `run` resolves, each wanted object is in the target, or among the failures. Objects that the metadata
+ * does not know cannot be listed, so only `isComplete` says that nothing was left behind.
  */
 
 import type { Batches } from '../../archive/types.ts'
@@ -11,6 +12,7 @@ import type { ObjectRecord, PageChunk } from '../../core/meta/schema/records.ts'
 import { asStoreError, isStoreError, type StoreError } from '../../model/errors.ts'
 import type { Kv } from '../../ports/kv.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
+import { type Coverage, lacksNothing } from '../coverage.ts'
 import { ObjectReader } from '../objects/reader.ts'
 import type { Piece } from '../objects/volumes.ts'
 import { scratchKeys } from '../scratch.ts'
@@ -61,6 +63,7 @@ function concernsOneFile(error: unknown): error is StoreError {
 
 export class Export {
   readonly totals: Totals = { objects: 0, bytes: 0, skipped: 0, failed: 0, failedBytes: 0 }
+  readonly coverage: Coverage
   readonly #env: ExportEnv
   readonly #source: ExportSource
   readonly #reader: ObjectReader
@@ -76,7 +79,9 @@ export class Export {
     reader: ObjectReader,
     scratch: Kv,
     ranges: readonly Range[],
+    coverage: Coverage,
   ) {
+    this.coverage = coverage
     this.#env = env
     this.#source = source
     this.#reader = reader
@@ -87,7 +92,7 @@ export class Export {
   /** Counts what is wanted. */
   static async plan(env: ExportEnv, source: ExportSource, scratch: Kv, ranges: readonly Range[]): Promise<Export> {
     const reader = await ObjectReader.open(env, source.records, source.chunks, source.masterKeys)
-    const planned = new Export(env, source, reader, scratch, ranges)
+    const planned = new Export(env, source, reader, scratch, ranges, await source.chunks.coverage())
     const { totals } = planned
     for await (const batch of planned.#items()) {
       totals.objects += batch.length
@@ -95,6 +100,11 @@ export class Export {
       env.onWork?.({ work: 'export', subject: 'count the objects', unit: 'objects', done: totals.objects, total: null })
     }
     return planned
+  }
+
+  /** After `run`: no object has failed, and the source shows nothing that the metadata lacks. */
+  get isComplete(): boolean {
+    return this.totals.failed === 0 && lacksNothing(this.coverage)
   }
 
   /** `onSearch` gets the number of objects for which the long search begins. */

@@ -1,19 +1,20 @@
 /** Opens the disks or the archive that the flags of an export name. */
 
 import { dirname } from 'node:path'
-import { choosePoint } from '../../archive/store/choose-point.ts'
+import { choosePoint, passedPoints } from '../../archive/store/choose-point.ts'
 import { openArchive } from '../../archive/store/open.ts'
 import { readArchiveAccess } from '../../cli/archive/access.ts'
 import type { Environment } from '../../config/environment.ts'
 import { readMasterKeys } from '../../config/secrets.ts'
 import { zlibCompressor } from '../../drivers/archive/compressor.ts'
-import { archiveSource } from '../../export/archive-source.ts'
+import { archiveSource, gapsOfPoint } from '../../export/archive-source.ts'
+import type { Gap } from '../../export/coverage.ts'
 import { DiskSource } from '../../export/disks/source.ts'
 import { loadState } from '../../export/disks/state.ts'
 import { type Range, rangesOf } from '../../export/run/items.ts'
 import type { ExportEnv, ExportSource } from '../../export/types.ts'
 import { inDirectory } from '../../model/archive/place.ts'
-import { StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Kv, KvFactory } from '../../ports/kv.ts'
 import { backupFolderName } from '../../server/backups/names.ts'
@@ -27,6 +28,7 @@ import { diskPathsOf } from './places.ts'
 /** Which metadata an export shows. */
 export interface Origin {
   readonly clusterId: string
+  readonly incarnation: number
   readonly index: number
   readonly timeMs: number
   /** The backup at which the replay began, or else the point. */
@@ -65,6 +67,15 @@ interface Given {
   readonly masterKeys: readonly Uint8Array[]
 }
 
+/** A name may be unknown only because the metadata is old. */
+function withGaps(error: unknown, [gap]: readonly Gap[]): never {
+  if (gap === undefined || !isStoreError(error) || error.code !== 'NOT_FOUND') throw error
+  throw new StoreError(
+    'NOT_FOUND',
+    `${error.message}, but it is incomplete: ${gap.problem}. To find more, ${gap.advice}`,
+  )
+}
+
 async function checkDisks({ flags, masterKeys }: Given): Promise<CheckedSource> {
   const named = flags.backup === undefined ? undefined : await namedSource(flags.backup)
   // Opening a meta directory would write to it.
@@ -80,12 +91,12 @@ async function checkDisks({ flags, masterKeys }: Given): Promise<CheckedSource> 
       const disks = paths.map((path) => bareDisk(env, path))
       const withBackups = [...disks, ...beside.map((path) => bareDisk(env, path))].map(({ backups }) => backups)
       const state = await loadState(env, stores, withBackups, { atMs, named })
-      const { kv, records, clusterId, index, timeMs, file } = state
+      const { kv, records, clusterId, incarnation, index, timeMs, file } = state
       defer(() => kv.close())
       let opened: DiskSource | undefined
       return {
-        origin: { clusterId, index, timeMs, backup: file },
-        ranges: await rangesOf(records, wanted),
+        origin: { clusterId, incarnation, index, timeMs, backup: file },
+        ranges: await rangesOf(records, wanted).catch((error: unknown) => withGaps(error, state.gaps)),
         scratch: kv,
         openChunks: async () => {
           const chunks = (opened = await DiskSource.open(env, state, disks))
@@ -110,9 +121,8 @@ function checkArchive(from: string, { flags, masterKeys }: Given, environment: E
       const archive = openArchive(archiveEnv, { files: openFiles(access, signal), masterKeys })
       const list = await archive.points()
       const point = choosePoint(list, flags.point ?? atMs)
-      const source = archiveSource(archive, list, point)
-      const { clusterId, index, timeMs, excluded } = point.image
-      const ranges = await rangesOf(source.records, wanted)
+      const { clusterId, incarnation, index, timeMs, excluded } = point.image
+      const ranges = await rangesOf(archive.table(point.records), wanted)
       const leftOut = ranges.map(({ bucket }) => bucket.name).filter((name) => excluded.includes(name))
       if (wanted.length > 0 && leftOut[0] !== undefined) {
         throw new StoreError(
@@ -122,16 +132,13 @@ function checkArchive(from: string, { flags, masterKeys }: Given, environment: E
       }
       const scratch = await stores.open('records')
       defer(() => scratch.close())
-      const newer = list.unreadable.filter(({ storedMs }) => storedMs > point.storedMs && flags.point === undefined)
+      const gaps = gapsOfPoint(point, passedPoints(list, point, flags.point ?? atMs), leftOut)
       return {
-        origin: { clusterId, index, timeMs, point: point.id },
+        origin: { clusterId, incarnation, index, timeMs, point: point.id },
         ranges: ranges.filter(({ bucket }) => !leftOut.includes(bucket.name)),
         scratch,
-        openChunks: async () => source,
-        warnings: () => [
-          ...leftOut.map((name) => `the archive leaves out bucket ${name}, so its objects are not exported`),
-          ...newer.map(({ id }) => `the later point ${id} cannot be read`),
-        ],
+        openChunks: async () => archiveSource(archive, list, point, gaps),
+        warnings: () => gaps.map(({ problem }) => problem),
       }
     },
   }

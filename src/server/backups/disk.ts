@@ -9,8 +9,10 @@ import type { DiskIdentity } from '../../core/chunk/identity.ts'
 import type { SumInto } from '../../core/object/sums.ts'
 import { headroomOf, reserveOf } from '../../model/disks/reserve.ts'
 import { StoreError } from '../../model/errors.ts'
+import type { DatedMark } from '../../model/history/mark.ts'
 import type { BackupSummary } from '../../sdk/api/admin-types.ts'
 import { readIdentity } from '../../storage/engine/recovery/identity-file.ts'
+import { readMark } from '../../storage/engine/recovery/mark-file.ts'
 import type { DiskDirectory } from '../directories.ts'
 import { type DiskEnv, DiskIo } from './disk-io.ts'
 import { backupFolderName, backupNameOf, type BackupPosition, newestFirst, partialName, positionOf } from './names.ts'
@@ -59,6 +61,11 @@ export class BackupDisk {
   /** Undefined if the directory is missing or is no disk. */
   identity(): Promise<DiskIdentity | undefined> {
     return this.io.run(() => readIdentity(this.#directory.files, this.path, this.sumInto))
+  }
+
+  /** The last change of data that its storage node heard of. Undefined below cluster version 5. */
+  mark(): Promise<DatedMark | undefined> {
+    return this.io.run(() => readMark(this.#directory.files))
   }
 
   /** Throws WRONG_CLUSTER unless the directory is a disk of that cluster. */

@@ -1,5 +1,6 @@
 /** Runs an export on simulated disks, into memory. */
 
+import type { Coverage } from '../../export/coverage.ts'
 import type { Piece } from '../../export/objects/volumes.ts'
 import { rangesOf } from '../../export/run/items.ts'
 import { Export, type Failure } from '../../export/run/run.ts'
@@ -18,6 +19,9 @@ export interface Exported {
   readonly files: Map<string, Uint8Array>
   readonly paths: Map<string, string | undefined>
   readonly failures: Failure[]
+  readonly coverage: Coverage
+  /** The command exits with 0 only if this is true. */
+  readonly isComplete: boolean
 }
 
 /** A simulated store has no files, so each entry stands for a block of one table. */
@@ -47,7 +51,7 @@ export async function exportToMemory(
   scratch: Kv,
   wanted: readonly string[] = [],
 ): Promise<Exported> {
-  const exported: Exported = { files: new Map(), paths: new Map(), failures: [] }
+  const exported: Pick<Exported, 'files' | 'paths' | 'failures'> = { files: new Map(), paths: new Map(), failures: [] }
   const target: ExportTarget = {
     has: async () => false,
     write: async ({ bucket, key, path, size }: ExportFile, pieces: AsyncIterable<Piece>) => {
@@ -61,7 +65,7 @@ export async function exportToMemory(
   await run.run(target)
   for await (const failure of run.failures()) exported.failures.push(failure)
   if (run.totals.failed !== exported.failures.length) throw new Error('an export has miscounted its failures')
-  return exported
+  return { ...exported, coverage: run.coverage, isComplete: run.isComplete }
 }
 
 /** The directories must need no event loop, as copies do. */

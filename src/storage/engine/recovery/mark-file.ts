@@ -115,6 +115,13 @@ export class MarkFile implements StoredMark {
   }
 }
 
+/** The mark of a disk that is only read. Undefined if neither file is intact. */
+export async function readMark(files: Files): Promise<DatedMark | undefined> {
+  const found = await Promise.all(names.map((name) => files.read(name).catch(() => undefined)))
+  const slots = found.flatMap((bytes) => (bytes && decodeSlot(bytes)) ?? [])
+  return slots.sort((a, b) => b.sequence - a.sequence)[0]?.mark
+}
+
 function isSame(a: DatedMark | undefined, b: DatedMark | undefined): boolean {
   return a?.leadership === b?.leadership && a?.index === b?.index
 }

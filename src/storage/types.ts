@@ -89,6 +89,8 @@ export interface DiskStatus {
   readonly reason: string
   /** The index is damaged, and a restart rebuilds it from the log. */
   readonly restartMends: boolean
+  /** Open extent files were removed and not written back, so a restart loses their data. Absent if the disk never opened. */
+  readonly holdsRemovedFiles?: boolean
   /** Time since a probe or a sync last succeeded. Absent if the disk never opened. */
   readonly sinceSuccessMs?: number
   readonly speed: DiskSpeed

@@ -259,6 +259,7 @@ export class Disk implements DiskEngine {
       state: this.#gate.state,
       reason: this.#gate.reason || this.#budget.whyRefused,
       restartMends: this.#gate.repairableByRestart || this.#replicas.damaged.isIndexDamaged,
+      holdsRemovedFiles: this.#gate.holdsRemovedFiles,
       sinceSuccessMs: this.#gate.sinceSuccessMs,
       speed: this.#gate.figures,
       capacityBytes: space.totalBytes,

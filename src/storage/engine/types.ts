@@ -134,6 +134,8 @@ export class DiskGate {
   hungIn: IoKind | undefined
   /** Only the index failed, so a restart recovers the disk from the log. */
   repairableByRestart = false
+  /** Open extent files were removed and not written back, so a restart loses their data. */
+  holdsRemovedFiles = false
   /** The disk turned read-only because its index ran out of space or inodes. */
   isIndexFull = false
   #state: DiskState = 'ok'

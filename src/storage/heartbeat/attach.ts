@@ -471,16 +471,26 @@ export class Attach implements SessionOwner {
 function healthOf({
   reason,
   restartMends,
+  holdsRemovedFiles = false,
   speed,
   sinceSuccessMs = 0,
 }: DiskStatus): Pick<
   holdfast.v1.DiskReport,
-  'reason' | 'restartMends' | 'syncUs' | 'readUs' | 'syncBusyUs' | 'readBusyUs' | 'errors' | 'sinceSuccessMs'
+  | 'reason'
+  | 'restartMends'
+  | 'holdsRemovedFiles'
+  | 'syncUs'
+  | 'readUs'
+  | 'syncBusyUs'
+  | 'readBusyUs'
+  | 'errors'
+  | 'sinceSuccessMs'
 > {
   const { syncMs, readMs, syncBusyMs = 0, readBusyMs = 0, errors } = speed
   return {
     reason,
     restartMends,
+    holdsRemovedFiles,
     syncUs: Math.ceil(syncMs * 1000),
     readUs: Math.ceil(readMs * 1000),
     syncBusyUs: Math.floor(syncBusyMs * 1000),

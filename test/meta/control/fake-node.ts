@@ -127,6 +127,8 @@ export class FakeNode {
   reason = ''
   /** Its index is damaged. */
   restartRepairs = false
+  /** Null: the node is too old to report it. */
+  holdsRemovedFiles: boolean | null = false
   sinceSuccessMs = 0
   syncUs = 1000
   drive: Pick<holdfast.v1.DiskReport.$Properties, 'path' | 'serial' | 'smart' | 'smartReason'> = {}
@@ -286,6 +288,7 @@ export class FakeNode {
       reason: this.reason,
       sinceSuccessMs: this.sinceSuccessMs,
       restartMends: this.restartRepairs,
+      holdsRemovedFiles: this.holdsRemovedFiles,
       syncUs: this.syncUs,
       capacityBytes: this.capacityBytes,
       usedBytes: this.usedBytes,

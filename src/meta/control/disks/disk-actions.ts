@@ -127,8 +127,7 @@ class DiskOperation {
       throw refusal(`another disk is at the path of ${diskName(old)}: mount the old one elsewhere, and run ${add}`)
     }
     // The machine has found it writable. But files that were deleted under the node exist only while the node runs.
-    const hasDeletedFiles = /was removed/.test(old?.reason ?? '') && !/written back/.test(old?.reason ?? '')
-    if (!this.#request.force) await this.#disks.checkRestart(hasDeletedFiles ? undefined : old)
+    if (!this.#request.force) await this.#disks.checkRestart(old?.holdsRemovedFiles === true ? undefined : old)
     if (old !== undefined) await this.#disks.setDrain(old, undefined)
     return { disk: await this.#open(change) }
   }

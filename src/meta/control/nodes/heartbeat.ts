@@ -22,6 +22,8 @@ export interface DiskFacts {
   readonly reason: string
   /** The index is damaged, and a node restart rebuilds it. */
   readonly restartRepairs: boolean
+  /** A node restart loses the data of files that were removed while they were open. */
+  readonly holdsRemovedFiles: boolean
   /** 0 if unknown. */
   readonly sinceSuccessMs: number
   readonly speed: SpeedFigures
@@ -158,6 +160,9 @@ export function oneLine(text: string): string {
   return cut(text, reasonBytesMax).replace(/[\p{Cc}\p{Cf}]/gu, ' ')
 }
 
+/** A node of release 0.6 or older reports removed files only in this reason. It gives another once they are written back. */
+const olderRemovedFiles = /(was|were) removed or replaced/
+
 /** Throws INVALID_ARGUMENT. */
 export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
   return {
@@ -170,6 +175,7 @@ export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
     chunks: safeCounter(report.chunks, 'chunks'),
     reason: oneLine(report.reason),
     restartRepairs: report.restartMends,
+    holdsRemovedFiles: report.holdsRemovedFiles ?? olderRemovedFiles.test(report.reason),
     sinceSuccessMs: safeCounter(report.sinceSuccessMs, 'since_success_ms'),
     speed: {
       syncMs: safeCounter(report.syncUs, 'sync_us') / 1000,

@@ -210,6 +210,7 @@ export class Topology {
       disk.heard = true
       disk.reason = usage.reason
       disk.restartRepairs = usage.restartRepairs
+      disk.holdsRemovedFiles = usage.holdsRemovedFiles
       if (usage.sinceSuccessMs > 0) disk.lastSuccessMs = this.#context.nowMs() - usage.sinceSuccessMs
       disk.speed = usage.speed
       disk.placedBytes = 0

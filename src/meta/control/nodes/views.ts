@@ -63,6 +63,8 @@ export interface DiskView {
   reason: string
   /** The node reports a damaged index, which a restart rebuilds. */
   restartRepairs: boolean
+  /** The node reports removed files that it still has open. A restart loses their data. */
+  holdsRemovedFiles: boolean
   /** When it last did its work, in monotonic time. Absent if no report of this term has said so. */
   lastSuccessMs?: number
   speed: SpeedFigures
@@ -146,6 +148,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     heard: false,
     reason: '',
     restartRepairs: false,
+    holdsRemovedFiles: false,
     speed: { syncMs: 0, readMs: 0 },
     slow: undefined,
     absent: false,

@@ -38,6 +38,8 @@ export class Probe {
   readonly #read: Uint8Array
   readonly #task: Task
   readonly #watchdog: Watchdog
+  /** The extents that were found removed. Each is written back at most once. */
+  readonly #removed = new Set<number>()
   #timer: Timer | undefined
   #stopped = false
   /** The directory's last stamp, and how many probes have found all names in order with it. */
@@ -101,7 +103,8 @@ export class Probe {
   async #runSteps(): Promise<void> {
     const { deps, gate, ballast } = this.#parts
     await this.#step(this.#checkIdentity())
-    if (gate.refusal !== undefined) return
+    if (gate.failure !== undefined) return
+    // Also on a read-only disk, which an operator restarts to use it again.
     await this.#step(this.#checkExtents())
     if (gate.refusal !== undefined) return
     // First, because the probe's write may need the space.
@@ -140,17 +143,24 @@ export class Probe {
    */
   async #checkExtents(): Promise<void> {
     const { gate } = this.#parts
-    const unlinked = await this.#unlinked()
+    const unlinked = (await this.#unlinked()).filter((sequence) => !this.#removed.has(sequence))
+    for (const sequence of unlinked) this.#removed.add(sequence)
     const [first, ...others] = unlinked
     if (first === undefined) return
     const what = others.length === 0 ? `extent ${first} was` : `extent ${first} and ${others.length} others were`
     const advice = 'a restart loses that data, so first drain the node or download the objects'
-    gate.refuseWrites(`${what} removed or replaced while the node was running: ${advice}`)
+    const reason = `${what} removed or replaced while the node was running: ${advice}`
+    const heldOthers = gate.holdsRemovedFiles
+    gate.holdsRemovedFiles = true
+    gate.refuseWrites(reason)
+    gate.updateReason(reason)
     // A copy takes long, and failing the disk would lose the data. The monitor still finds a hang.
     this.#watchdog.stop()
     let written = 0
     for (const sequence of unlinked) if (await this.#writeBack(sequence)) written++
-    if (written === unlinked.length) gate.updateReason(`${what} removed by another program, and written back`)
+    if (heldOthers || written < unlinked.length) return
+    gate.holdsRemovedFiles = false
+    gate.updateReason(`${what} removed by another program, and written back`)
   }
 
   /** A disk with data has hundreds of open extents, and checking each would be most of an idle node's work. */

@@ -25,7 +25,10 @@ describe('controllers: disk changes', () => {
     changes = []
     const ask = async (_machine: string, _action: string, change: DiskChange): Promise<object> => {
       if (change.checkOnly !== true) changes.push(change)
-      return { restartsNode: change.checkOnly === true }
+      const diskId = world.control.leader().topology.disks.get(1)?.record.id
+      const isReopened = change.open?.mayBeEmpty === false && change.open.oldId === undefined
+      if (isReopened && change.checkOnly !== true) reopen()
+      return { restartsNode: change.checkOnly === true, ...(isReopened && { diskId }) }
     }
     const machines = (): Partial<MachineRecord>[] => [
       { name: 'alpha', role: 'storage', storageIds: ['s1'], publicKey: new Uint8Array(1) },
@@ -34,6 +37,13 @@ describe('controllers: disk changes', () => {
     Object.assign(world.control.leader().context, { machineRequests: () => ({ ask }) })
     world.node(1).drive = { path: '/disks/a', serial: 'OLD' }
     await world.advance(1000)
+  }
+
+  function reopen(): void {
+    const node = world.node(1)
+    node.kill()
+    Object.assign(node, { state: 'ok', reason: '' })
+    node.restart()
   }
 
   const losses: number[] = []
@@ -132,6 +142,27 @@ describe('controllers: disk changes', () => {
     await direct('activate')
     expect(world.control.leader().topology.eligible(1)).to.equal(true)
   })
+
+  const whileRunning = 'removed or replaced while the node was running'
+  for (const [title, holdsRemovedFiles, reason, isRefused] of [
+    ['one removed extent', true, `extent 4 was ${whileRunning}`, true],
+    ['several removed extents', true, `extent 4 and 1 others were ${whileRunning}`, true],
+    ['removed extents, whatever the reason says', true, 'writing: EROFS', true],
+    ['extents that were written back', false, 'extent 4 was removed by another program, and written back', false],
+    ['one removed extent on an older node', null, `extent 4 was ${whileRunning}`, true],
+    ['several removed extents on an older node', null, `extent 4 and 1 others were ${whileRunning}`, true],
+    ['written back extents on an older node', null, 'extent 4 was removed by another program, and written back', false],
+  ] as const) {
+    it(`${isRefused ? 'refuses' : 'agrees'} to restart the node of an only copy, with ${title}`, async () => {
+      await make(3)
+      await chunkOn(1)
+      Object.assign(world.node(1), { state: 'read-only', reason, holdsRemovedFiles })
+      await world.advance(1000)
+      const outcome = await direct('activate')
+      expect(outcome.includes('has the only copy of 1 chunk'), outcome).to.equal(isRefused)
+      expect(changes).to.have.length(isRefused ? 0 : 1)
+    })
+  }
 
   it('keeps a replaced disk with the only copy, and does not close its successor with it', async () => {
     await make(3)

@@ -435,6 +435,24 @@ describe('disk health', () => {
       await disk.close()
     })
 
+    for (const isReadOnly of [false, true]) {
+      it(`reports that a restart would lose removed files of a ${isReadOnly ? 'read-only' : 'writable'} disk`, async () => {
+        const { device, disk, world } = await start()
+        await put(disk, 1, large)
+        if (isReadOnly) {
+          device.fail('write', system('EROFS'))
+          await codeOf(put(disk, 2, large))
+        }
+        expect(disk.status()).include({ state: isReadOnly ? 'read-only' : 'ok', holdsRemovedFiles: false })
+        const [extent = 0] = await world.extents.list()
+        world.extents.files.delete(extent)
+        await pass(world.clock, 31_000)
+        await turns(30)
+        expect(disk.status()).include({ state: 'read-only', holdsRemovedFiles: true })
+        await disk.close()
+      })
+    }
+
     it('detects that the active extent file was replaced by an older copy', async () => {
       const { disk, world } = await start()
       await put(disk, 1, large)

@@ -450,7 +450,7 @@ export interface HealthFinding {
   readonly code: HealthCodeName
   readonly severity: 'notice' | 'warning' | 'critical'
   readonly summary: string
-  /** The part of `summary` that says what is wrong. `withAdvice` builds it. */
+  /** What is wrong, without advice. Absent if `summary` has no advice; otherwise use `withAdvice`. */
   readonly cause?: string
   /** The part of `summary` that says what to do. Without it, the advice of the code applies. */
   readonly next?: string
@@ -460,11 +460,28 @@ export interface HealthFinding {
   readonly subjects?: readonly string[]
 }
 
-export type AdvisedText = Required<Pick<HealthFinding, 'summary' | 'cause' | 'next'>>
+export type FindingText = Pick<HealthFinding, 'summary' | 'cause' | 'next'>
 
 /** The texts of a finding that has its own advice. */
-export function withAdvice(cause: string, next: string, separator = ': '): AdvisedText {
+export function withAdvice(cause: string, next: string, separator = ': '): Required<FindingText> {
   return { summary: `${cause}${separator}${next}`, cause, next }
+}
+
+export function prefixed(prefix: string, { summary, cause, next }: FindingText): FindingText {
+  return { summary: prefix + summary, ...(cause !== undefined && { cause: prefix + cause }), ...(next && { next }) }
+}
+
+/** The same texts with other advice. The summary of a `withAdvice` ends with its advice. */
+export function withOtherAdvice({ summary, cause = summary, next = '' }: FindingText, other: string): FindingText {
+  return { summary: summary.slice(0, summary.length - next.length) + other, cause, next: other }
+}
+
+/** The texts of a finding with several parts. A string is a part without advice. */
+export function joinTexts(parts: readonly (string | FindingText)[]): FindingText {
+  const texts = parts.map((part): FindingText => (typeof part === 'string' ? { summary: part } : part))
+  const summary = texts.map((one) => one.summary).join('; ')
+  const next = [...new Set(texts.flatMap((one) => one.next ?? []))].join('; ')
+  return next === '' ? { summary } : { summary, cause: texts.map((one) => one.cause ?? one.summary).join('; '), next }
 }
 
 /** Undefined for an unknown code from a newer leader. */

@@ -198,8 +198,9 @@ async function refusalsOf(run: Run): Promise<Pick<Diagnosis, 'refusals'>> {
   return refusals.length === 0 ? {} : { refusals }
 }
 
-function withAdvice(finding: ClusterStatus['codes'][number]): Finding {
-  return { ...finding, advice: adviceOf(finding.code) ?? null }
+function explained(finding: ClusterStatus['codes'][number]): Finding {
+  const known = adviceOf(finding.code)
+  return { ...finding, advice: known === undefined ? null : { ...known, page: finding.page ?? known.page } }
 }
 
 /** The diagnosis when a certificate or a key keeps this machine from asking. */
@@ -209,7 +210,7 @@ function refused({ message: summary }: StoreError, logs: readonly LogLine[]): Di
     scope: [`the clock of this machine shows ${showTime(Date.now())} UTC; certificates are valid only for a period`],
     logs,
     impact: ['this machine cannot read the status; other clients may be unaffected'],
-    advice: [withAdvice({ code: 'ACCESS_REFUSED', severity: 'critical', summary })],
+    advice: [explained({ code: 'ACCESS_REFUSED', severity: 'critical', summary })],
     notices: [],
     gaps: [],
     writeTest: [],
@@ -231,7 +232,7 @@ async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagn
     writes.failure === undefined ? [] : [{ code: 'WRITE_TEST_FAILED', severity: 'critical', summary: writes.failure }]
   const policies = isLeaderless(status) ? { codes: [], scope: [] } : await reviewPolicies(run)
   const advice = [...status.codes, ...failed, ...policies.codes]
-    .map(withAdvice)
+    .map(explained)
     .sort((a, b) => rank(a.severity) - rank(b.severity))
   const [gaps, failure] = [await gapsOf(run, status), isLeaderless(status) ? undefined : failureOf(status)]
   const scope = [...scopeOf(status), ...policies.scope]
@@ -243,7 +244,7 @@ async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagn
     impact: [...(await impactOf(run, status, writes)), ...gaps.filter((line) => !scope.includes(line))],
     gaps,
     advice,
-    notices: status.notices.map(withAdvice),
+    notices: status.notices.map(explained),
     writeTest: writes.disks,
     ...(!isLeaderless(status) && (await refusalsOf(run))),
     ...(failed.length === 0 && (await savingOf(run, status))),

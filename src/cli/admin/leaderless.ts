@@ -1,19 +1,19 @@
 /** The verdict of `status`, `doctor` and the console when no leader answered. Silence does not prove quorum loss. */
 
+import { type FindingText, withAdvice } from '../../model/health-codes.ts'
 import type { MetaSurvey } from '../../sdk/api/admin-types.ts'
 import { plural } from '../format.ts'
 
-interface Leaderless {
+interface Leaderless extends FindingText {
   readonly verdict: 'no answer' | 'no quorum'
-  readonly summary: string
 }
 
 export function describeLeaderless({ meta, namedLeader }: MetaSurvey, waitedMs: number): Leaderless {
   const answering = meta.filter((node) => node.reachable).length
   const within = `within ${waitedMs < 1000 ? Math.ceil(waitedMs / 100) / 10 : Math.round(waitedMs / 1000)} s`
   if (answering === 0) {
-    const summary = `no meta node answered ${within}: check that the cluster runs and that --meta or --dir is right`
-    return { verdict: 'no answer', summary }
+    const next = 'check that the cluster runs and that --meta or --dir is right'
+    return { verdict: 'no answer', ...withAdvice(`no meta node answered ${within}`, next) }
   }
   const answers = `${answering} of ${plural(meta.length, 'meta node')} answer`
   if (namedLeader !== undefined) {

@@ -61,11 +61,11 @@ function showCounts(counts: Readonly<Record<string, number>>): string {
 /** The status without a leader: only the reachability of the meta nodes. All other fields are zero, meaning unknown. */
 function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
   const { meta } = survey
-  const { verdict, summary } = describeLeaderless(survey, waitedMs)
+  const { verdict, summary, cause = summary, next } = describeLeaderless(survey, waitedMs)
   return {
     verdict,
     summary,
-    codes: [{ code: 'NO_QUORUM', severity: 'critical', summary }],
+    codes: [{ code: 'NO_QUORUM', severity: 'critical', summary, cause, ...(next && { next }) }],
     notices: [],
     canLose: 0,
     tolerance: null,

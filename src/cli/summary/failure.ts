@@ -6,6 +6,7 @@ import { lostChunks } from '../../model/lost.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { plural, showSeconds } from '../format.ts'
+import { partsOfOlder } from './older-findings.ts'
 
 type Finding = ClusterStatus['codes'][number]
 
@@ -40,9 +41,6 @@ const postponable: readonly HealthCodeName[] = [
   'CERT_EXPIRING',
   'CERT_MISSING',
 ]
-/** A summary gives its facts first. Its advice starts with a clause that is an order, a condition or a command. */
-const adviceStart =
-  /[:;] (?:"holdfast |(?:add|bring|check|correct|enlarge|fix|free|if|keep|mount|remove|repair it|replace|restart|run|see|set|start|stop|to replace|upgrade|wait) )/
 
 const verdictWords: Readonly<Record<string, string>> = {
   healthy: 'healthy',
@@ -87,12 +85,6 @@ export function causesFirst<One extends Finding>(findings: readonly One[]): One[
 function splitAdvice(finding: Finding): Pick<Failure, 'cause' | 'next'> {
   const { cause = finding.summary, next } = finding.cause === undefined ? partsOfOlder(finding) : finding
   return { cause, next: next ?? adviceOf(finding.code)?.act.replaceAll('`', '"') ?? 'run "holdfast doctor"' }
-}
-
-/** A leader of release 0.6 or older sends only the summary. */
-function partsOfOlder({ summary }: Finding): Pick<Finding, 'cause' | 'next'> {
-  const at = summary.search(adviceStart)
-  return at > 0 ? { cause: summary.slice(0, at), next: summary.slice(at + 2) } : {}
 }
 
 interface Stopped {
@@ -161,7 +153,7 @@ function showStart({ subject, count, isPlanned }: Stopped, isDataMissing: boolea
 /** The advice for a disk or a meta node is to replace it, but it may hold the only copy. */
 function showRecovery(missing: Finding, findings: readonly Finding[]): string {
   const mounts = findings.flatMap(({ code, summary }) => (code === 'ARCHIVE_NEEDED' ? summary : []))
-  return ['keep every drive', ...mounts, missing.summary.replace(/^.*?: /, '')].join('; ')
+  return ['keep every drive', ...mounts, splitAdvice(missing).next].join('; ')
 }
 
 /** Undefined if the status has no finding. While data is missing, the step never replaces or removes anything. */
@@ -181,9 +173,9 @@ export function failureOf(status: ClusterStatus): Failure | undefined {
     return { cause, effect, next: showStart(stopped, missing !== undefined) }
   }
   if (missing !== undefined)
-    return { cause: disks || missing.summary.replace(/: .*/, ''), effect, next: showRecovery(missing, findings) }
+    return { cause: disks || splitAdvice(missing).cause, effect, next: showRecovery(missing, findings) }
   const { cause, next } = splitAdvice(lead)
   if (lead.code === 'DISK_FAILED' && failed.length > 1) return { cause: disks, effect, next }
   const isAlone = isOneOf(effects, lead) && findings.length === 1
-  return { cause: cause.replace(/^failed: /, 'a disk has failed: '), effect: isAlone ? '' : effect, next }
+  return { cause, effect: isAlone ? '' : effect, next }
 }

@@ -2,7 +2,7 @@
 
 import { machineLines } from '../../core/endpoint/verdict.ts'
 import type { AddressReport } from '../../model/address/plan.ts'
-import type { HealthFinding } from '../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../model/health-codes.ts'
 import type { Clock } from '../../ports/clock.ts'
 
 /** A running server checks in every 5 s. */
@@ -63,12 +63,15 @@ export class AddressHolders {
     const holders = names(({ holds }) => holds)
     const standbys = names(({ holds, canHold }) => canHold && !holds)
     const problems = problemsOf(entries)
-    const several = `machines ${holders.join(', ')} all have ${address}: allow VRRP (IP protocol 112) between the servers`
+    const several = withAdvice(
+      `machines ${holders.join(', ')} all have ${address}`,
+      'allow VRRP (IP protocol 112) between the servers',
+    )
     const findings: HealthFinding[] = []
     if (entries.length > 0 && holders.length !== 1 && nowMs - this.#heldMs > findingMs) {
       const none = `no machine has the address ${address}: ${problems.join('; ') || 'no gateway is ready'}`
       if (holders.length === 0) findings.push({ code: 'ADDRESS_NO_HOLDER', severity: 'critical', summary: none })
-      else findings.push({ code: 'ADDRESS_SEVERAL_HOLDERS', severity: 'warning', summary: several })
+      else findings.push({ code: 'ADDRESS_SEVERAL_HOLDERS', severity: 'warning', ...several })
     } else if (problems.length > 0 && nowMs - this.#safeMs > findingMs) {
       const summary = `the address ${address} may not move when it must: ${problems.join('; ')}`
       findings.push({ code: 'ADDRESS_AT_RISK', severity: 'warning', summary })
@@ -79,7 +82,7 @@ export class AddressHolders {
     // Just after a failover, the last report of the lost holder is older than the new holder's change.
     const held = entries.flatMap(([, entry]) => (entry.report.holds ? entry : []))
     const isSplit = held.length > 1 && held.every(({ atMs }) => held.every(({ changedMs }) => atMs > changedMs - 500))
-    return { holders, standbys, isSettling, findings, warnings: isSplit ? [several, ...problems] : problems }
+    return { holders, standbys, isSettling, findings, warnings: isSplit ? [several.summary, ...problems] : problems }
   }
 
   #current(address: string): [string, Entry][] {

@@ -10,7 +10,7 @@ import { machineWithKey } from '../../core/meta/machines/read.ts'
 import type { AlertStatus, DeliveryRecord, SyncReply, SyncRequest } from '../../model/alerts/sync.ts'
 import { alertLimits, alertsVersion } from '../../model/alerts/targets.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { HealthFinding } from '../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../model/health-codes.ts'
 import { parseJsonObject } from '../../model/roles/rules.ts'
 import type { CallContext, NetServer } from '../../ports/net.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
@@ -139,8 +139,9 @@ export class AlertExchange implements AlertStatus {
     const { targets } = readAlertTable(machine.points.records)
     const codes = targets.flatMap(({ id, name }): HealthFinding[] => {
       const { error, failures, machine: sender } = this.recordOf(id)
-      const summary = `machine ${sender} cannot deliver to alert target ${name}: ${error}; "holdfast alert test ${name}" tries again`
-      return failures < 2 ? [] : [{ code: 'ALERT_FAILING', severity: 'warning', summary, subjects: [name] }]
+      const cause = `machine ${sender} cannot deliver to alert target ${name}: ${error}`
+      const text = withAdvice(cause, `"holdfast alert test ${name}" tries again`, '; ')
+      return failures < 2 ? [] : [{ code: 'ALERT_FAILING', severity: 'warning', ...text, subjects: [name] }]
     })
     const hasSuspended = targets.some((target) => isSuspended(this.#deps, target))
     if (!hasSuspended && targets.some(({ kind }) => kind !== 'heartbeat')) return { codes, notices: [] }

@@ -1,7 +1,7 @@
 /** The lag of jobs as a message, as health codes and as metrics. */
 
 import { describeJob } from '../../core/meta/jobs/read.ts'
-import type { HealthCodeName, HealthFinding } from '../../model/health-codes.ts'
+import { type FindingText, type HealthCodeName, type HealthFinding, joinTexts } from '../../model/health-codes.ts'
 import type { JobLag } from '../../model/replication/jobs.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -15,10 +15,10 @@ export function lagEntry(lag: JobLag): holdfast.v1.JobLag.$Properties {
 }
 
 /** One warning with the first few lines, or none without a line. */
-export function warningOf(code: HealthCodeName, lines: readonly string[]): HealthFinding[] {
+export function warningOf(code: HealthCodeName, lines: readonly (string | FindingText)[]): HealthFinding[] {
   const more = lines.length > namedMax ? [`and ${lines.length - namedMax} more`] : []
-  const summary = [...lines.slice(0, namedMax), ...more].join('; ')
-  return lines.length === 0 ? [] : [{ code, severity: 'warning', summary }]
+  const text = joinTexts([...lines.slice(0, namedMax), ...more])
+  return lines.length === 0 ? [] : [{ code, severity: 'warning', ...text }]
 }
 
 /** `overdue`: the jobs that have stalled for a while. A new job, or a replicator that restarts, raises no code. */

@@ -5,7 +5,7 @@ import { readEndpoint } from '../../core/meta/endpoint/execute.ts'
 import { readJob, readJobTable } from '../../core/meta/jobs/read.ts'
 import { isSuspended } from '../../core/meta/jobs/suspension.ts'
 import { lacksArchives } from '../../model/archive/suspended.ts'
-import type { HealthFinding } from '../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../model/health-codes.ts'
 import { activeEndpoint, type EndpointSources } from '../endpoint/stored.ts'
 
 export function takeoverFinding(sources: EndpointSources): HealthFinding | undefined {
@@ -28,6 +28,6 @@ export function takeoverFinding(sources: EndpointSources): HealthFinding | undef
   ].filter((one) => one !== false)
   if (suspended.length === 0) return undefined
   const advice = 'if it replaces the original, run "holdfast takeover"'
-  const summary = `this restored cluster runs without its ${[...new Set(suspended)].join(', ')}: ${advice}`
-  return { code: 'TAKEOVER_PENDING', severity: 'warning', summary }
+  const cause = `this restored cluster runs without its ${[...new Set(suspended)].join(', ')}`
+  return { code: 'TAKEOVER_PENDING', severity: 'warning', ...withAdvice(cause, advice) }
 }

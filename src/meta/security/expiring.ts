@@ -6,7 +6,7 @@ import {
   criticalMs,
   warningMs,
 } from '../../model/access/certificate-expiry.ts'
-import type { HealthFinding } from '../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../model/health-codes.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { ClientCertificate } from './client-certificates.ts'
 import type { NodeOverview, Overview } from './overview.ts'
@@ -59,8 +59,9 @@ export function missingCertificateCodes(servers: readonly Holder[]): HealthFindi
     certificates.some(({ use }) => use === wanted)
   const lacking = servers.filter((one) => has(one, 'https') && !has(one, 'installed')).map(({ name }) => name)
   if (lacking.length === 0 || !servers.some((one) => has(one, 'installed'))) return []
-  const summary = `other machines have an installed certificate, but it is missing on ${shortList(lacking)}: run your ACME client or "holdfast cert install" there`
-  return [{ code: 'CERT_MISSING', severity: 'warning', summary }]
+  const cause = `other machines have an installed certificate, but it is missing on ${shortList(lacking)}`
+  const next = 'run your ACME client or "holdfast cert install" there'
+  return [{ code: 'CERT_MISSING', severity: 'warning', ...withAdvice(cause, next) }]
 }
 
 export function certificateCodes({ nodes, nowMs }: Overview, services: readonly Holder[] = []): HealthFinding[] {
@@ -73,7 +74,7 @@ export function certificateCodes({ nodes, nowMs }: Overview, services: readonly 
   const names = new Set(expiring.filter(({ name }) => name !== first.name).map(({ name }) => name.replace(/,.*/, '')))
   const others = names.size > 0 ? `, and those of ${shortList([...names])} follow` : ''
   const when = timeLeft(first.notAfterMs - nowMs)
-  const summary = `the ${nouns[first.use]} of ${first.name} ${when}${others}: renew it, or connections are refused`
+  const cause = `the ${nouns[first.use]} of ${first.name} ${when}${others}`
   const severity = expiring.some((one) => nowMs > criticalMs(one)) ? 'critical' : 'warning'
-  return [{ code: 'CERT_EXPIRING', severity, summary }]
+  return [{ code: 'CERT_EXPIRING', severity, ...withAdvice(cause, 'renew it, or connections are refused') }]
 }

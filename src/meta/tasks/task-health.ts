@@ -1,6 +1,6 @@
 /** Decides which tasks are findings, and which only follow from another finding (docs/RULES.md, task rules 2 and 3). */
 
-import type { HealthCodeName, HealthFinding } from '../../model/health-codes.ts'
+import { type FindingText, type HealthCodeName, type HealthFinding, withAdvice } from '../../model/health-codes.ts'
 import { needsAttention, showAge } from '../../model/tasks/tasks.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Sample } from '../../ports/metrics.ts'
@@ -33,6 +33,7 @@ const recoveryMs = 3 * 60_000
 const waitingMax = { ms: 10 * 60_000, failures: 10 }
 const namedMax = 3
 
+const seeTasks = 'see "holdfast tasks --problems"'
 const kinds = [
   { state: 'stopped', code: 'TASK_STOPPED', phrase: 'has been stopped by a bug' },
   { state: 'failing', code: 'TASK_FAILING', phrase: 'has been failing' },
@@ -55,13 +56,14 @@ function causesOf({ kind }: ListedProcess, { state, coveredBy }: ListedTask): re
   return state === 'failing' ? coveredBy : []
 }
 
-function describe({ kind, id, machine, user }: ListedProcess, task: ListedTask, phrase: string): string {
+function describe({ kind, id, machine, user }: ListedProcess, task: ListedTask, phrase: string): FindingText {
   // A user must not write the operator's mail.
   if (user !== undefined)
-    return `a task of the ${kind} process of user ${user} ${phrase} for ${showAge(task.stateMs)}: see "holdfast tasks --problems"`
+    return withAdvice(`a task of the ${kind} process of user ${user} ${phrase} for ${showAge(task.stateMs)}`, seeTasks)
   const what = `task "${task.name}"${task.instance && ` (${task.instance})`}`
   const who = `${kind === 'server' ? 'the server' : `${kind} ${id}`}${machine && ` on machine ${machine}`}`
-  return `${what} of ${who} ${phrase} for ${showAge(task.stateMs)}${task.state === 'stalled' ? '' : `: ${task.error}`}`
+  const why = task.state === 'stalled' ? '' : `: ${task.error}`
+  return { summary: `${what} of ${who} ${phrase} for ${showAge(task.stateMs)}${why}` }
 }
 
 export class TaskHealth {
@@ -108,8 +110,8 @@ export class TaskHealth {
       const severity: HealthFinding['severity'] =
         state === 'stopped' && ofCluster.some(({ task }) => task.state === state) ? 'critical' : 'warning'
       const lines = found.flatMap(({ owner, task }) => (task.state === state ? describe(owner, task, phrase) : []))
-      const more = lines.length > namedMax ? [`${lines.length - namedMax} more: see "holdfast tasks --problems"`] : []
-      return [...lines.slice(0, namedMax), ...more].map((summary) => ({ code, severity, summary }))
+      const more = lines.length > namedMax ? [withAdvice(`${lines.length - namedMax} more`, seeTasks)] : []
+      return [...lines.slice(0, namedMax), ...more].map((text) => ({ code, severity, ...text }))
     })
   }
 

@@ -2,7 +2,7 @@
 
 import { underHold } from '../../core/meta/time/hold.ts'
 import { agreedMs, majorityMs, skewMaxMs } from '../../core/time/agreement.ts'
-import type { HealthFinding } from '../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../model/health-codes.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -38,8 +38,11 @@ export function clockFindings(time: ClusterTime): { codes: HealthFinding[]; noti
   const clockMs = agreedMs(readings)
   const orElse =
     clockMs === undefined ? '' : `, or run "holdfast clock ${clockMs > nowMs ? 'confirm' : 'correct'}" if it is right`
-  const summary = `${clocks}; nothing expires and no lock ends by an unconfirmed time: set the clock${orElse}`
-  return { codes: [{ code: 'CLOCK_UNCONFIRMED', severity: 'warning', summary }], notices: [] }
+  const text = withAdvice(
+    `${clocks}; nothing expires and no lock ends by an unconfirmed time`,
+    `set the clock${orElse}`,
+  )
+  return { codes: [{ code: 'CLOCK_UNCONFIRMED', severity: 'warning', ...text }], notices: [] }
 }
 
 export function clockStatus(time: ClusterTime): holdfast.v1.ClockStatusReply.$Properties {

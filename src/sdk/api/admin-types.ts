@@ -185,7 +185,7 @@ export interface ClusterStatus {
     readonly summary: string
     /** The code that reports the cause of this one, such as `MACHINE_DOWN`. A view for people shows only the cause. */
     readonly coveredBy?: string
-    /** The part of `summary` that says what is wrong. Absent from a leader of release 0.6 or older. */
+    /** What is wrong, without advice. Absent in most notices, and from a leader of release 0.6 or older. */
     readonly cause?: string
     /** The part of `summary` that says what to do. Absent if the advice of the code applies. */
     readonly next?: string

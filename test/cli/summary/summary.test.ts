@@ -197,7 +197,22 @@ describe('the summary of the status', () => {
         expect(failureOf(cluster({ codes: [...pending, finding(code)] }))?.cause).to.equal(code.toLowerCase())
     })
 
-    it('prefers the advice of a summary to that of its code', () => {
+    it('takes the cause and the step from the fields of a finding, whatever its summary says', () => {
+      const summary = 'the disk is named "a: remove it": unplug it'
+      const said = (parts: object) =>
+        failureOf(cluster({ codes: [{ ...finding('META_LEARNER', 'warning', summary), ...parts }] }))
+      const parts = { cause: 'the disk is named "a: remove it"', next: 'unplug it' }
+      expect(said(parts)).to.include(parts)
+      expect(said({ cause: summary })?.cause).to.equal(summary)
+      expect(said({ cause: summary })?.next).to.match(/^Wait/)
+      const missing = { ...lost, cause: 'gone: 7 chunks', next: 'look' }
+      expect(failureOf(cluster({ codes: [missing], chunks }))).to.include({
+        cause: missing.cause,
+        next: 'keep every drive; look',
+      })
+    })
+
+    it('prefers the advice in the summary of an older leader to that of its code', () => {
       for (const [code, facts, next] of [
         ['META_DOWN', 'meta b does not answer; b has another history', 'keep its directory'],
         ['META_DIVERGED', 'meta b has a state that differs from a', 'replace the one that is wrong'],

@@ -2,10 +2,13 @@
 
 import { expect } from 'chai'
 import { concatBytes, putU32, utf8 } from '../../../src/base/bytes.ts'
+import type { Files } from '../../../src/ports/files.ts'
 import { chooseStep } from '../../../src/server/backups/choice.ts'
 import { compareImages, mayReplace } from '../../../src/server/check/compare.ts'
 import { judgeByPeers, mayStop, planCheck } from '../../../src/server/check/plan.ts'
+import { changed, outvoted, readCheck, wasOutvoted, writeCheck } from '../../../src/server/check/record.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
+import { release060 } from '../../support/released.ts'
 
 async function* piecesOf(records: ReadonlyMap<string, string>, perPiece: number): AsyncGenerator<Uint8Array> {
   const packed = [...records.keys()].sort().map((key) => {
@@ -126,5 +129,34 @@ describe('the decisions of the check of a state', () => {
     ]
     const steps = changes.map((change) => chooseStep({ ...due, ...(change as object) }))
     expect(steps).to.eql(['renew', 'keep', 'take', 'take', 'take'])
+  })
+})
+
+describe('the record of a member that was outvoted once', () => {
+  const identity = { node: 'm1', clusterIncarnation: 1 }
+
+  async function storedAt(clusterVersion: number): Promise<Files> {
+    let stored: Uint8Array | undefined
+    const files = {
+      read: async () => stored,
+      write: async (_name: string, bytes: Uint8Array) => void (stored = bytes),
+    } as unknown as Files
+    await writeCheck(files, changed(await readCheck(files, identity), outvoted('it differs', clusterVersion)))
+    return files
+  }
+
+  it('has a field from cluster version 7, which ends with its problem', async () => {
+    const record = await readCheck(await storedAt(7), identity)
+    expect(wasOutvoted({ ...record, problem: 'other words' })).to.equal(true)
+    expect(wasOutvoted(changed(record, { goodIndex: 9, problem: record.problem }))).to.equal(true)
+    for (const problem of ['', 'it differs']) expect(wasOutvoted(changed(record, { problem }))).to.equal(false)
+  })
+
+  it('keeps the format of release 0.6.0 at cluster version 6', async () => {
+    const files = await storedAt(6)
+    const old = await (await release060()).load<{ readCheck: typeof readCheck }>('server/check/record')
+    const record = await old.readCheck(files, identity)
+    expect(record.problem).to.equal('it differs. It is replaced if its next check finds the same')
+    expect(wasOutvoted(await readCheck(files, identity))).to.equal(true)
   })
 })

@@ -41,6 +41,9 @@ export function dueMember(facts: RescueFacts, members: readonly string[], isRepa
   })
 }
 
+/** The page of these codes is about the rehearsal of an archive. */
+const page = 'rescue.md'
+
 /** They are notices, because the running cluster has lost nothing. */
 export function rescueNotices(facts: RescueFacts): HealthFinding[] {
   const { runs, provenAgeMs } = facts
@@ -48,7 +51,7 @@ export function rescueNotices(facts: RescueFacts): HealthFinding[] {
     const own = runs.filter((run) => run.outcome === outcome)
     const summary = own.map(({ machine, cause }) => `machine ${machine} ${what}: ${cause}`).join('; ')
     const subjects = own.map(({ machine }) => `export on ${machine}`)
-    return own.length === 0 ? [] : [{ code, severity: 'notice', summary, subjects }]
+    return own.length === 0 ? [] : [{ code, severity: 'notice', summary, page, subjects }]
   }
   // Another member stands in for one that lacks the room.
   const isUnproven = provenAgeMs === undefined || lateMs(facts) >= 0
@@ -58,5 +61,5 @@ export function rescueNotices(facts: RescueFacts): HealthFinding[] {
   ]
   if (notices.length > 0 || lateMs(facts) <= rehearsalGraceMs) return notices
   const summary = `no machine has proven an export for ${showAge(provenAgeMs ?? facts.ageMs)}: run "holdfast rehearse"`
-  return [{ code: 'REHEARSAL_OVERDUE', severity: 'notice', summary, subjects: ['export'] }]
+  return [{ code: 'REHEARSAL_OVERDUE', severity: 'notice', summary, page, subjects: ['export'] }]
 }

@@ -3,7 +3,13 @@
 import { failedDiskAdvice } from '../../../model/disks/advice.ts'
 import type { DiskAction } from '../../../model/disks/changes.ts'
 import { diskCommand, diskName, diskPlace, type NamedDisk } from '../../../model/disks/name.ts'
-import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import {
+  type FindingText,
+  type HealthCodeName,
+  type HealthFinding,
+  joinTexts,
+  withAdvice,
+} from '../../../model/health-codes.ts'
 import { indexAdvice, shownHealth } from '../nodes/disk-health.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { DiskView, NodeView } from '../nodes/views.ts'
@@ -24,6 +30,8 @@ interface Problem {
 
 interface Wording {
   readonly title: string
+  /** Replaces the title where the finding stands without its code. */
+  readonly causeTitle?: string
   /** Follows each disk of a server. */
   readonly server: (command: (action: DiskAction, flags?: string) => string) => string
   /** Follows the list if it has a disk of a separate node. */
@@ -34,9 +42,11 @@ const replaceDead: Wording['server'] = (command) => `mount a new drive there and
 const replaceWorking: Wording['server'] = (command) =>
   `to replace it, mount a new drive beside it and run ${command('replace', '--with NEW_PATH')}`
 
+const failedTitles = { title: 'failed: ', causeTitle: 'a disk has failed: ' }
+
 const wordings = {
   broken: {
-    title: 'failed: ',
+    ...failedTitles,
     server: (command) => `${replaceDead(command)}, or run ${command('activate')} if it works again`,
     separate: `${failedDiskAdvice}: ${runbook}`,
   },
@@ -47,7 +57,7 @@ const wordings = {
     separate: `see ${runbook}`,
   },
   index: {
-    title: 'failed: ',
+    ...failedTitles,
     server: (command) => `run ${command('activate')}, which rebuilds the index`,
     separate: indexAdvice,
   },
@@ -83,17 +93,28 @@ function faultsOf({ id, machine, faults }: NodeView, disks: readonly DiskView[])
 function summarize(
   context: LeaderContext,
   problems: readonly Problem[],
-  { title, server, separate }: Wording,
-): string[] {
+  { title, causeTitle = title, server, separate }: Wording,
+): FindingText[] {
   if (problems.length === 0) return []
   const isSeparate = ({ node }: Problem): boolean => serverOf(context, node) === undefined
-  const lines = problems.map((problem) => {
+  const lines = problems.map((problem): FindingText => {
     const { disk, text } = problem
     return isSeparate(problem)
-      ? (problem.byNode ?? text)
-      : `${text}; ${server((action, flags) => diskCommand(action, disk.number || disk, flags))}`
+      ? { summary: problem.byNode ?? text }
+      : withAdvice(
+          text,
+          server((action, flags) => diskCommand(action, disk.number || disk, flags)),
+          '; ',
+        )
   })
-  return [`${title}${listed(lines)}${problems.some(isSeparate) ? `; ${separate}` : ''}`]
+  const ending = problems.some(isSeparate) ? [separate] : []
+  return [
+    {
+      summary: [title + listed(lines.map(({ summary }) => summary)), ...ending].join('; '),
+      cause: causeTitle + listed(lines.map(({ summary, cause = summary }) => cause)),
+      next: [...lines.slice(0, namedMax).flatMap(({ next }) => next ?? []), ...ending].join('; '),
+    },
+  ]
 }
 
 function keptDisks({ disks }: Topology): DiskView[] {
@@ -108,7 +129,7 @@ export function diskCodes(context: LeaderContext, topology: Topology, nodes: rea
     some: readonly DiskView[],
     wording: Wording,
     reasonOf = (disk: DiskView) => shownHealth(disk).reason,
-  ): string[] =>
+  ): FindingText[] =>
     summarize(
       context,
       some.map((disk) => problemOf(disk, reasonOf(disk))),
@@ -119,8 +140,8 @@ export function diskCodes(context: LeaderContext, topology: Topology, nodes: rea
   const repairable = inState('failed').filter(({ restartRepairs }) => restartRepairs)
   const failing = here.filter(({ smart, record }) => smart === 'failing' && record.state !== 'failed')
   const faults = nodes.flatMap((node) => (node.record.mode === 'decommissioned' ? [] : faultsOf(node, disks)))
-  const finding = (code: HealthCodeName, ...parts: string[][]): HealthFinding[] =>
-    parts.flat().length === 0 ? [] : [{ code, severity: 'warning', summary: parts.flat().join('; ') }]
+  const finding = (code: HealthCodeName, ...parts: FindingText[][]): HealthFinding[] =>
+    parts.flat().length === 0 ? [] : [{ code, severity: 'warning', ...joinTexts(parts.flat()) }]
   return [
     ...finding(
       'DISK_FAILED',

@@ -1,7 +1,7 @@
 /** What the leader's status and log say about stale metadata. */
 
 import { formatDate } from '../../../core/auth/dates.ts'
-import type { HealthFinding } from '../../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import { adviceOnEvidence, type HistoryEvidence, showEvidence } from '../../../model/history/evidence.ts'
 
 export function describeEvidence(evidence: HistoryEvidence): string {
@@ -11,6 +11,6 @@ export function describeEvidence(evidence: HistoryEvidence): string {
 export function staleFinding(evidence: readonly HistoryEvidence[], lastWriteMs: number): HealthFinding {
   const first = evidence.slice(0, 1).map(describeEvidence).join('')
   const more = evidence.length > 1 ? ` (1 of ${evidence.length} findings)` : ''
-  const summary = `deletes are held because ${first}${more}: ${adviceOnEvidence(evidence, lastWriteMs)}; see "holdfast deletes status"`
-  return { code: 'DELETES_HELD', severity: 'warning', summary }
+  const next = `${adviceOnEvidence(evidence, lastWriteMs)}; see "holdfast deletes status"`
+  return { code: 'DELETES_HELD', severity: 'warning', ...withAdvice(`deletes are held because ${first}${more}`, next) }
 }

@@ -4,7 +4,7 @@ import { formatDate } from '../../../core/auth/dates.ts'
 import type { MachineProcess } from '../../../core/machines/down.ts'
 import type { ProcessRole } from '../../../model/disks/machine.ts'
 import { showMetaMargin } from '../../../model/disks/tolerance.ts'
-import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import { type HealthCodeName, type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import { type DownMachine, describeProcesses } from './processes.ts'
 
 /** The ids that the codes about processes name. */
@@ -71,14 +71,15 @@ export function coverByMachines<Code extends Finding>(
   const critical = codes.flatMap(({ code, severity }) =>
     severity === 'critical' && covered.has(code ?? '') ? code : [],
   )
-  const effects = cautions.flatMap(([code, text]) => (critical.includes(code) ? `${text}; ` : [])).join('')
+  const effects = cautions.flatMap(([code, text]) => (critical.includes(code) ? text : [])).join('; ')
   const findings = down.map(({ name, sinceMs, processes: own }): HealthFinding => {
     const since = sinceMs === undefined ? '' : ` since ${formatDate(sinceMs).slice(0, 19).replace('T', ' ')} UTC`
+    const cause = `machine ${name} (${describeProcesses(own)}) is down${since}`
     const next = `start it or, if it is lost, run "holdfast machine remove ${name}"`
     return {
       code: 'MACHINE_DOWN',
       severity: critical.length > 0 ? 'critical' : 'warning',
-      summary: `machine ${name} (${describeProcesses(own)}) is down${since}: ${effects}${next}`,
+      ...(effects === '' ? withAdvice(cause, next) : withAdvice(`${cause}: ${effects}`, next, '; ')),
     }
   })
   return {

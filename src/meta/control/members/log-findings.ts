@@ -1,7 +1,7 @@
 /** META_CANNOT_WRITE: the members that cannot append to their logs. */
 
 import { showMetaMargin } from '../../../model/disks/tolerance.ts'
-import type { HealthFinding } from '../../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import { majority } from '../../../model/limits.ts'
 import { canAppend, type LogFault, logFaults } from '../../../model/members/log-faults.ts'
 import type { PeerStatus } from '../../common/types.ts'
@@ -26,7 +26,8 @@ export function logFindings(
     if (logFault === undefined) return []
     const machine = machineOf(id)
     const who = machine ? `meta ${id} on machine ${machine}` : `meta ${id}`
-    const summary = `${who} cannot append to its log, because ${logFaults[logFault]}: ${effect}; ${remedies[logFault]}`
-    return [{ code: 'META_CANNOT_WRITE', severity: spare > 0 ? 'warning' : 'critical', summary, subjects: [id] }]
+    const cause = `${who} cannot append to its log, because ${logFaults[logFault]}: ${effect}`
+    const text = withAdvice(cause, remedies[logFault], '; ')
+    return [{ code: 'META_CANNOT_WRITE', severity: spare > 0 ? 'warning' : 'critical', ...text, subjects: [id] }]
   })
 }

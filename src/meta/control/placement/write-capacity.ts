@@ -8,8 +8,8 @@ import {
   type MemberCounts,
   showCounted,
 } from '../../../model/disks/counted-replicas.ts'
-import { StoreError } from '../../../model/errors.ts'
-import type { HealthFinding } from '../../../model/health-codes.ts'
+import { type ErrorCode, type ErrorDetails, StoreError } from '../../../model/errors.ts'
+import { type FindingText, type HealthFinding, prefixed, withAdvice } from '../../../model/health-codes.ts'
 import { copiesDefault, limits, majority } from '../../../model/limits.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { comesBack, type DiskView, isSuspect, isWritable, type NodeView } from '../nodes/views.ts'
@@ -21,8 +21,21 @@ const returnMs = 5 * 60_000
 const successorMs = 60_000
 /** Retry delay while nodes are expected back. */
 const againMs = 300
-/** ../status/space-report.ts replaces this text when it knows a more exact cause. */
+/** ../status/space-report.ts gives other advice when it knows a more exact cause. */
 export const fullAdvice = 'add disks or remove objects'
+
+/** No disk, or too few, can take a chunk. The code is NO_SPACE if full disks are the cause. */
+export class PlacementRefusal extends StoreError {
+  readonly text: FindingText
+
+  constructor(code: ErrorCode, text: FindingText, details: ErrorDetails = {}) {
+    super(code, `place a chunk: ${text.summary}`, { details })
+    this.text = text
+  }
+}
+
+/** `lacksSpace`: full disks are the cause. */
+export type PutFinding = HealthFinding & { readonly lacksSpace: boolean }
 
 export type Floors = Pick<MetaConfig['placement'], 'minCopies' | 'minZones'>
 
@@ -110,8 +123,8 @@ function capacityOf(topology: Topology, disks: readonly DiskView[], members: Mem
   return { nodes: count.node, zones: count.zone, replicas: countInSpan(count, members) }
 }
 
-function adviceFor(isForRoom: boolean): string {
-  return isForRoom ? `the others are full: ${fullAdvice}` : 'bring nodes back or add some'
+function othersFull(cause: string): FindingText {
+  return withAdvice(`${cause}: the others are full`, fullAdvice)
 }
 
 interface Shortfall {
@@ -138,15 +151,13 @@ export function belowFloors(
   emptied: WriteCapacity,
   wanted: number,
   floors: Floors,
-): StoreError | undefined {
+): PlacementRefusal | undefined {
   const shortfall = shortfallOf(room, wanted, floors)
   if (shortfall === undefined) return undefined
   const { of, found, least, option } = shortfall
-  const isForRoom = emptied[of] >= least
-  return new StoreError(
-    isForRoom ? 'NO_SPACE' : 'NO_PLACEMENT',
-    `place a chunk: only ${found} can take it now, but ${option} requires ${least}: ${adviceFor(isForRoom)}`,
-  )
+  const cause = `only ${found} can take it now, but ${option} requires ${least}`
+  if (emptied[of] >= least) return new PlacementRefusal('NO_SPACE', othersFull(cause))
+  return new PlacementRefusal('NO_PLACEMENT', withAdvice(cause, 'bring nodes back or add some'))
 }
 
 /** True if full disks leave no disk at all, or too few for --min-copies or --min-zones. */
@@ -156,9 +167,14 @@ export function lacksRoomForFloors(topology: Topology, wanted: number, floors: F
 }
 
 /** Adds a retry delay to the error if the missing nodes or the missing space are expected soon. */
-export function withRetryHint(refusal: StoreError, soon: WriteCapacity, wanted: number, floors: Floors): StoreError {
+export function withRetryHint(
+  refusal: PlacementRefusal,
+  soon: WriteCapacity,
+  wanted: number,
+  floors: Floors,
+): PlacementRefusal {
   if (soon.nodes === 0 || shortfallOf(soon, wanted, floors) !== undefined) return refusal
-  return new StoreError(refusal.code, refusal.message, { details: { retryAfterMs: againMs } })
+  return new PlacementRefusal(refusal.code, refusal.text, { retryAfterMs: againMs })
 }
 
 /** A healthy disk's reason for refusing writes despite free space, in parentheses. Empty if there is none. */
@@ -169,7 +185,7 @@ function obstacleOf(disks: Iterable<DiskView>): string {
 }
 
 /** The error for when no disk accepts a chunk. */
-export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): StoreError {
+export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): PlacementRefusal {
   let broken = 0
   let inactive = 0
   for (const disk of disks.values()) {
@@ -177,22 +193,20 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
     if (node?.health !== 'up' || disk.absent) continue
     if (node.record.mode !== 'active' || disk.record.drain !== undefined) inactive++
     else if (disk.record.live && disk.record.state !== 'read-only') {
-      const message = `place a chunk: every disk that is up is full${obstacleOf(disks.values())}; ${fullAdvice}`
-      return new StoreError('NO_SPACE', message)
+      const cause = `every disk that is up is full${obstacleOf(disks.values())}`
+      return new PlacementRefusal('NO_SPACE', withAdvice(cause, fullAdvice, '; '))
     } else broken++
   }
+  const refusal = (cause: string, next = 'see status'): PlacementRefusal =>
+    new PlacementRefusal('NO_PLACEMENT', withAdvice(cause, next, '; '))
   if (inactive > 0) {
-    const message =
-      'place a chunk: the nodes that could take it are in maintenance, draining or removed; see status, and "holdfast node activate"'
-    return new StoreError('NO_PLACEMENT', message)
+    const cause = 'the nodes that could take it are in maintenance, draining or removed'
+    return refusal(cause, 'see status, and "holdfast node activate"')
   }
-  if (broken > 0) {
-    const message = 'place a chunk: every disk of the nodes that are up is failed or read-only; see status'
-    return new StoreError('NO_PLACEMENT', message)
-  }
+  if (broken > 0) return refusal('every disk of the nodes that are up is failed or read-only')
   if ([...nodes.values()].some(({ health, faults }) => health === 'up' && faults.length > 0))
-    return new StoreError('NO_PLACEMENT', 'place a chunk: the nodes that are up cannot open their disks; see status')
-  return new StoreError('NO_PLACEMENT', 'place a chunk: no storage node is up; start storage nodes and try again')
+    return refusal('the nodes that are up cannot open their disks')
+  return refusal('no storage node is up', 'start storage nodes and try again')
 }
 
 /**
@@ -204,30 +218,37 @@ export function putCodes(
   floors: Floors,
   yields: (disk: DiskView) => boolean,
   hasServers: boolean,
-): HealthFinding[] {
+): PutFinding[] {
   const { now, emptied } = capacitiesIn(topology, undefined, undefined, yields)
   const copies = topology.limited(copiesDefault)
   const defaultAcks = majority(copies)
-  const found = (why: string, severity: HealthFinding['severity'] = 'critical'): HealthFinding[] => [
-    { code: 'PUTS_REFUSED', severity, summary: `new objects are refused: ${why}` },
+  const found = (text: FindingText, other: Partial<PutFinding> = {}): PutFinding[] => [
+    {
+      code: 'PUTS_REFUSED',
+      severity: 'critical',
+      ...prefixed('new objects are refused: ', text),
+      lacksSpace: false,
+      ...other,
+    },
   ]
-  const whyOf = ({ message }: StoreError): string => message.replace(/^place a chunk: /, '')
-  if (now.nodes === 0) return found(whyOf(noRoom(topology)))
+  const refused = ({ code, text }: PlacementRefusal, prefix = ''): PutFinding[] =>
+    found(prefixed(prefix, text), { lacksSpace: code === 'NO_SPACE' })
+  if (now.nodes === 0) return refused(noRoom(topology))
   const below = belowFloors(now, emptied, copies, floors)
-  if (below !== undefined) return found(`a new chunk cannot be placed: ${whyOf(below)}`)
+  if (below !== undefined) return refused(below, 'a new chunk cannot be placed: ')
   const { count, unit } = now.replicas
   if (count >= defaultAcks) return []
   const tooFew = `${showCounted(now.replicas)} can take a chunk now, but a default put needs ${defaultAcks}`
   const isGrowing = topology.replicaLimit !== noReplicaLimit
   if (isGrowing && [...topology.disks.values()].filter(({ record }) => !record.removed).length < defaultAcks) {
-    return found(`${tooFew}: add a disk, or keep one copy with "holdfast defaults set --lower-replicas"`)
+    return found(withAdvice(tooFew, 'add a disk, or keep one copy with "holdfast defaults set --lower-replicas"'))
   }
   // Nothing has failed, and a cluster of one disk may be meant for objects with one replica.
   if (topology.disks.size < defaultAcks) {
-    return found(`${tooFew}: add a disk, or put with "--replicas 1"`, 'warning')
+    return found(withAdvice(tooFew, 'add a disk, or put with "--replicas 1"'), { severity: 'warning' })
   }
-  if (emptied.replicas.count >= defaultAcks) return found(`${tooFew}: ${adviceFor(true)}`)
-  return found(`${tooFew}: ${hasServers && unit !== 'disk' ? serverAdvice : adviceByUnit[unit]}`)
+  if (emptied.replicas.count >= defaultAcks) return found(othersFull(tooFew), { lacksSpace: true })
+  return found(withAdvice(tooFew, hasServers && unit !== 'disk' ? serverAdvice : adviceByUnit[unit]))
 }
 
 const serverAdvice = 'bring machines back or add one; if a machine is permanently lost, "holdfast machine remove" it'

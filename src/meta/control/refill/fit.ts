@@ -3,22 +3,23 @@
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
 import { refillTotalsKey, refillTotalsRecord } from '../../../core/meta/refill/schema.ts'
 import { showBytes } from '../../../model/disks/space.ts'
+import { type FindingText, withAdvice } from '../../../model/health-codes.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { usableSpace } from '../space/usable-space.ts'
 import type { GarbageUsage } from '../space/usage.ts'
 
-/** Why the restore cannot finish, with advice. Empty if it can, if none runs, or if a node has yet to report. */
+/** Why the restore cannot finish, with advice. Undefined if it can, if none runs, or if a node has yet to report. */
 export async function restoreObstacle(
   context: LeaderContext,
   topology: Topology,
   usage: GarbageUsage,
   skippedBytes: (bucket: number) => number,
-): Promise<string> {
+): Promise<FindingText | undefined> {
   const { chunks = 0, totalBytes = 0 } = context.points.records.get(refillTotalsKey, refillTotalsRecord) ?? {}
   const usable = chunks === 0 ? undefined : await usableSpace(context, topology, usage, true)
   const replicatedBytes = Math.max(1, usable?.bytes ?? 0)
-  if (usable === undefined || totalBytes <= replicatedBytes) return ''
+  if (usable === undefined || totalBytes <= replicatedBytes) return undefined
   const sums = { all: 0, coded: 0 }
   for (const { name, record } of await context.queries.buckets('', bucketsMax)) {
     sums.all += record.bytes
@@ -28,8 +29,10 @@ export async function restoreObstacle(
   const codedShare = sums.coded / Math.max(1, sums.all)
   const fittingBytes = 1 / (codedShare / Math.max(1, usable.erasure?.bytes ?? 0) + (1 - codedShare) / replicatedBytes)
   if (totalBytes > fittingBytes) {
-    return `the disks hold only about ${showBytes(fittingBytes)} of its ${showBytes(totalBytes)}: add disks or machines`
+    const cause = `the disks hold only about ${showBytes(fittingBytes)} of its ${showBytes(totalBytes)}`
+    return withAdvice(cause, 'add disks or machines')
   }
-  if (!context.deletesHeld) return ''
-  return 'it fits only with erasure coding, which waits while deletes are held: check the lifecycle rules, and run "holdfast deletes resume"'
+  if (!context.deletesHeld) return undefined
+  const next = 'check the lifecycle rules, and run "holdfast deletes resume"'
+  return withAdvice('it fits only with erasure coding, which waits while deletes are held', next)
 }

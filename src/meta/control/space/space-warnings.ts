@@ -2,7 +2,7 @@
 
 import { type Outlook, outlookOf, type Pool } from '../../../core/space/outlook.ts'
 import { showBytes, showDaysLeft } from '../../../model/disks/space.ts'
-import type { HealthFinding } from '../../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { shortList } from '../../../model/short-list.ts'
 import type { Sample } from '../../../ports/metrics.ts'
@@ -50,7 +50,7 @@ function describe({ short, daysLeft, isCritical }: Outlook, what: string, advice
       : `${showDaysLeft(daysLeft)} left at the recent growth`
   return {
     severity: isCritical ? 'critical' : 'warning',
-    summary: `space for ${what} is low: ${shortList(pools, ', ', namedMax)}; ${left}; ${advice}`,
+    ...withAdvice(`space for ${what} is low: ${shortList(pools, ', ', namedMax)}; ${left}`, advice, '; '),
   }
 }
 

@@ -6,7 +6,7 @@
  */
 
 import { restoreCommand } from '../../../model/history/restore-commands.ts'
-import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import { type FindingText, type HealthCodeName, type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import { lostAdvice, lostChunks, lostCountedMax } from '../../../model/lost.ts'
 import type { RepairClass } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -241,7 +241,7 @@ function outdatedCodes({ topology, sessions }: StatusSources, own: number, hasSe
     {
       code: 'META_OUTDATED',
       severity: 'critical',
-      summary: `${problem}: ${hasServers ? onServers : 'stop these meta nodes'}`,
+      ...withAdvice(problem, hasServers ? onServers : 'stop these meta nodes'),
     },
   ]
 }
@@ -252,19 +252,23 @@ function chunkCodes(
   { lost, lastCopy, atRisk, degraded, exposed, stripes }: Counts,
 ): HealthFinding[] {
   const codes: HealthFinding[] = []
-  const helpFor = (...classes: readonly RepairClass[]): string => {
+  const withHelp = (what: string, ...classes: readonly RepairClass[]): FindingText => {
     const stuck = repair.stuck(classes)
-    return stuck === 0 ? '' : `; no node can take another replica for ${stuck} of them: add a node or bring one back`
+    if (stuck === 0) return { summary: what }
+    return withAdvice(`${what}; no node can take another replica for ${stuck} of them`, 'add a node or bring one back')
   }
   const inStripes = stripes.sharing > 0 ? `missing or sharing a ${stripes.unit} in stripes` : 'missing from stripes'
   if (lost > 0) {
-    const summary = `${lostChunks(lost)} with no available replica: ${lostAdvice(lost, repair.lost.ruined, hasArchive(context))}`
-    codes.push({ code: 'CHUNKS_LOST', severity: 'critical', summary })
+    const next = lostAdvice(lost, repair.lost.ruined, hasArchive(context))
+    codes.push({
+      code: 'CHUNKS_LOST',
+      severity: 'critical',
+      ...withAdvice(`${lostChunks(lost)} with no available replica`, next),
+    })
   }
   if (lastCopy > 0) {
     const what = both(lastCopy, 'with one replica left', stripes.withoutSpare, `${inStripes} with no spare member`)
-    const summary = `${what}${helpFor('last-copy')}`
-    codes.push({ code: 'CHUNKS_LAST_COPY', severity: 'critical', summary })
+    codes.push({ code: 'CHUNKS_LAST_COPY', severity: 'critical', ...withHelp(what, 'last-copy') })
   }
   codes.push(...spreadCodes(exposed))
   const rest = atRisk + degraded - exposed.complete
@@ -276,8 +280,7 @@ function chunkCodes(
       members,
       `${inStripes} that still have a spare member`,
     )
-    const summary = `${what}${helpFor('at-risk', 'degraded')}`
-    codes.push({ code: 'CHUNKS_DEGRADED', severity: 'warning', summary })
+    codes.push({ code: 'CHUNKS_DEGRADED', severity: 'warning', ...withHelp(what, 'at-risk', 'degraded') })
   }
   return codes
 }

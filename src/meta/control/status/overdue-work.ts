@@ -1,7 +1,7 @@
 /** Finds repair that makes no progress and scrubs that stay behind, although their tasks run without an error. */
 
 import { diskName } from '../../../model/disks/name.ts'
-import type { HealthFinding } from '../../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import { shortList } from '../../../model/short-list.ts'
 import { type ParkReason, underReplicatedClasses } from '../../../model/states.ts'
@@ -70,9 +70,12 @@ export class OverdueWork {
       this.#progress = { repaired: meter.repaired, atMs: nowMs }
     }
     if (nowMs - this.#progress.atMs < stuckMs) return []
-    const cause = parked(['no-space']) > 0 ? 'no disk that may take them has room' : 'see "holdfast repair status"'
-    const summary = `repair has copied nothing for ${showAge(nowMs - this.#progress.atMs)}, and ${chunks} ${chunks === 1 ? 'chunk lacks' : 'chunks lack'} replicas: ${cause}`
-    return [{ code: 'REPAIR_STUCK', severity: 'warning', summary }]
+    const stuck = `repair has copied nothing for ${showAge(nowMs - this.#progress.atMs)}, and ${chunks} ${chunks === 1 ? 'chunk lacks' : 'chunks lack'} replicas`
+    const text =
+      parked(['no-space']) > 0
+        ? { summary: `${stuck}: no disk that may take them has room` }
+        : withAdvice(stuck, 'see "holdfast repair status"')
+    return [{ code: 'REPAIR_STUCK', severity: 'warning', ...text }]
   }
 
   #lateScrubs(): HealthFinding[] {

@@ -2,8 +2,7 @@
 
 import { emptyBytes } from '../../../base/bytes.ts'
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
-import { isStoreError, StoreError } from '../../../model/errors.ts'
-import type { HealthFinding } from '../../../model/health-codes.ts'
+import { type FindingText, type HealthFinding, withOtherAdvice } from '../../../model/health-codes.ts'
 import { limits } from '../../../model/limits.ts'
 import { shortList } from '../../../model/short-list.ts'
 import type { Sample } from '../../../ports/metrics.ts'
@@ -11,7 +10,7 @@ import type { holdfast } from '../../../wire/messages.ts'
 import type { Claims } from '../claims/claims.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { DiskView } from '../nodes/views.ts'
-import { fullAdvice, putCodes } from '../placement/write-capacity.ts'
+import { fullAdvice, PlacementRefusal, putCodes, type PutFinding } from '../placement/write-capacity.ts'
 import { restoreObstacle } from '../refill/fit.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 import type { SpaceWarnings } from '../space/space-warnings.ts'
@@ -56,17 +55,15 @@ export class SpaceReport {
   /** `idleUploads` describes those that take space. */
   async status(idleUploads?: string): Promise<{ space?: holdfast.v1.SpaceUsage.$Properties; codes: HealthFinding[] }> {
     await this.#usage.read()
-    const codes = this.putCodes()
-    const warnings = this.warnings.status(
-      fullAdvice,
-      codes.some(({ summary }) => summary.includes(fullAdvice)),
-    )
-    codes.push(...warnings.codes)
-    for (const [at, code] of codes.entries()) {
-      if (!code.summary.includes(fullAdvice)) continue
+    const refusals = this.putCodes()
+    const isFull = refusals.some(({ lacksSpace }) => lacksSpace)
+    const warnings = this.warnings.status(fullAdvice, isFull)
+    const codes: HealthFinding[] = [...refusals, ...warnings.codes]
+    for (const [at, finding] of codes.entries()) {
+      if (finding.code !== 'SPACE_LOW' && !(finding.code === 'PUTS_REFUSED' && isFull)) continue
       const advice = this.#heldAdvice() ?? (await this.#liveAdvice())
-      const summary = code.summary.replace(fullAdvice, advice)
-      codes[at] = { ...code, summary: idleUploads === undefined ? summary : `${summary}; ${idleUploads}` }
+      const next = idleUploads === undefined ? advice : `${advice}; ${idleUploads}`
+      codes[at] = { ...finding, ...withOtherAdvice(finding, next) }
     }
     const { filesystems, freeForNewBytes: freeBytes } = this.#topology.space()
     if (filesystems === 0) return { codes }
@@ -86,13 +83,13 @@ export class SpaceReport {
     }
   }
 
-  /** Why a restore from the archive cannot finish. Empty if it can. */
-  restoreObstacle(skippedBytes: (bucket: number) => number): Promise<string> {
+  /** Why a restore from the archive cannot finish. Undefined if it can. */
+  restoreObstacle(skippedBytes: (bucket: number) => number): Promise<FindingText | undefined> {
     return restoreObstacle(this.#context, this.#topology, this.#usage, skippedBytes)
   }
 
   /** A full disk refuses no put if a claim would yield to that put. */
-  putCodes(): HealthFinding[] {
+  putCodes(): PutFinding[] {
     const yields = ({ number, freeForNewBytes }: DiskView): boolean => {
       const { due, grace, undo, backup, download } = this.#usage.onDisk(number)
       const bytes = due + grace + undo + backup + download
@@ -104,11 +101,11 @@ export class SpaceReport {
   /** Tells a writer that meets full disks if deleted data holds the space. */
   async advise(placing: Promise<Placed>): Promise<Placed> {
     const reply = await placing.catch(async (error: unknown) => {
-      if (!isStoreError(error) || !error.message.includes(fullAdvice)) throw error
+      if (!(error instanceof PlacementRefusal) || error.code !== 'NO_SPACE') throw error
       await this.#usage.read()
-      const { code, message, details } = error
+      const { code, text, details } = error
       const advice = details.retryAfterMs === undefined ? this.#heldAdvice() : 'try again shortly'
-      throw new StoreError(code, message.replace(fullAdvice, advice ?? fullAdvice), { details })
+      throw new PlacementRefusal(code, withOtherAdvice(text, advice ?? fullAdvice), details)
     })
     if (reply.isShortOfSpace !== true) return reply
     this.#usage.refresh()

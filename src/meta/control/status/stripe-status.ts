@@ -4,7 +4,7 @@ import { comesBack, type DiskView, locationOfNode } from '../nodes/views.ts'
 import type { NodeDisks } from '../../../core/placement/spread.ts'
 import { fitsIn } from '../../../core/erasure/layout.ts'
 import type { MemberUnit } from '../../../model/erasure/scheme.ts'
-import type { HealthFinding } from '../../../model/health-codes.ts'
+import { type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import type { RepairClass } from '../../../model/states.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { ChunkFacts } from '../repair/chunk-facts.ts'
@@ -74,9 +74,15 @@ function nodesInService({ nodes, disks }: Topology): NodeDisks[] {
 
 export function stripeCodes(topology: Topology, { withoutNode, nodesNeeded, unit }: StripeCounts): HealthFinding[] {
   if (withoutNode === 0) return []
-  const summary =
+  const text =
     unit === 'node'
-      ? `erasure-coded stripes need ${nodesNeeded} storage nodes, but only ${nodesInService(topology).length} are in service: add a node or bring one back`
-      : `erasure-coded stripes need ${nodesNeeded} disks, spread over the machines, and too few are in service: start any machine that is down, and replace the disks or machines that are lost ("holdfast disk ls")`
-  return [{ code: 'STRIPES_NEED_NODE', severity: 'warning', summary }]
+      ? withAdvice(
+          `erasure-coded stripes need ${nodesNeeded} storage nodes, but only ${nodesInService(topology).length} are in service`,
+          'add a node or bring one back',
+        )
+      : withAdvice(
+          `erasure-coded stripes need ${nodesNeeded} disks, spread over the machines, and too few are in service`,
+          'start any machine that is down, and replace the disks or machines that are lost ("holdfast disk ls")',
+        )
+  return [{ code: 'STRIPES_NEED_NODE', severity: 'warning', ...text }]
 }

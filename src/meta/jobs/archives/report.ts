@@ -1,7 +1,13 @@
 /** The status of archives as health codes and as metrics. */
 
 import type { ArchiveStatus } from '../../../model/archive/status.ts'
-import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import {
+  type FindingText,
+  type HealthCodeName,
+  type HealthFinding,
+  prefixed,
+  withAdvice,
+} from '../../../model/health-codes.ts'
 import { quote } from '../../../model/names.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import { warningOf } from '../report.ts'
@@ -24,18 +30,21 @@ function showAge(ageMs: number): string {
   return minutes < 2880 ? `${Math.floor(minutes / 60)} hours` : `${Math.floor(minutes / 1440)} days`
 }
 
-function lateness({ point, state, directory, target }: ArchiveStatus): string {
+function lateness({ point, state, directory, target }: ArchiveStatus): string | FindingText {
   const age = point?.ageMs ? `is ${showAge(point.ageMs)} old` : 'is dated in the future'
   const newest = point ? `its newest complete point ${age}` : 'it has no complete point'
-  if (directory?.state === 'absent') return `is late: ${newest}; mount its disk or share at ${target}`
+  if (directory?.state === 'absent')
+    return withAdvice(`is late: ${newest}`, `mount its disk or share at ${target}`, '; ')
   return `is late: ${newest}${state === 'waiting' ? ', and no archiver runs it' : ''}`
 }
 
+type Problem = [HealthCodeName, string | FindingText]
+
 /** What is wrong with one archive, by health code. */
-function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): [HealthCodeName, string][] {
+function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): Problem[] {
   const { state, readOnly, partial, rehearsal, proven } = archive
   if (state === 'paused') return readOnly ? [] : [['ARCHIVE_PAUSED', 'is paused and gets no points']]
-  const problems: [HealthCodeName, string][] = []
+  const problems: Problem[] = []
   const failure = archive.failures.find(({ task, count }) => task === 'job' || count >= failuresMin)
   if (failure) problems.push(['ARCHIVE_FAILING', `cannot ${doing[failure.task]}: ${failure.message}`])
   if (readOnly) return problems
@@ -44,7 +53,7 @@ function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): [HealthCode
     const points = archive.damagedPoints === 1 ? '1 damaged point' : `${archive.damagedPoints} damaged points`
     problems.push([
       'ARCHIVE_DAMAGED',
-      `has ${points}, because the store has lost or damaged files: "holdfast archive ls" marks them`,
+      withAdvice(`has ${points}, because the store has lost or damaged files`, '"holdfast archive ls" marks them'),
     ])
   } else if (archive.lost === 'files')
     problems.push(['ARCHIVE_DAMAGED', 'has damaged or missing files, so earlier points may be incomplete'])
@@ -54,7 +63,7 @@ function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): [HealthCode
   if (!isKeyExported) {
     problems.push([
       'ARCHIVE_KEY_NOT_EXPORTED',
-      'needs the new master key for a restore: run "holdfast master-key export"',
+      withAdvice('needs the new master key for a restore', 'run "holdfast master-key export"'),
     ])
   } else if (archive.keyChanged) {
     // The user who rotates the key has its file, but the team may not.
@@ -84,7 +93,9 @@ export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExporte
     const own = problems.filter((problem) => problem.code === code)
     const subjects = own.map(({ subject }) => subject)
     const severity = notices.includes(code) ? 'notice' : 'warning'
-    const lines = own.map(({ subject, text }) => `${subject} ${text}`)
+    const lines = own.map(({ subject, text }) =>
+      prefixed(`${subject} `, typeof text === 'string' ? { summary: text } : text),
+    )
     return warningOf(code, lines).map((finding): HealthFinding => ({ ...finding, severity, subjects }))
   })
   if (archives.length === 0 || archives.some(({ readOnly }) => !readOnly)) return findings
@@ -106,8 +117,8 @@ export function awaitedDirectories(
 ): HealthFinding[] {
   if (!codes.some(({ code }) => code === 'CHUNKS_LOST' || code === 'CHUNKS_RESTORING')) return []
   const absent = archives.filter(({ directory }) => directory?.state === 'absent')
-  const lines = absent.map(
-    ({ name, target }) => `archive ${quote(name)} may have the missing chunks: mount it at ${target}`,
+  const lines = absent.map(({ name, target }) =>
+    withAdvice(`archive ${quote(name)} may have the missing chunks`, `mount it at ${target}`),
   )
   const subjects = absent.map(({ name }) => `archive ${quote(name)}`)
   return warningOf('ARCHIVE_NEEDED', lines).map((finding) => ({ ...finding, subjects }))

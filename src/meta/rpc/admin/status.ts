@@ -2,7 +2,7 @@
 
 import { spareVoters } from '../../../core/machines/quorum.ts'
 import { showMetaMargin } from '../../../model/disks/tolerance.ts'
-import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import { type FindingText, type HealthCodeName, type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import { historyVersion } from '../../../model/history/mark.ts'
 import { shortList } from '../../../model/short-list.ts'
 import { newestVersion } from '../../../model/version.ts'
@@ -78,9 +78,12 @@ export function composeStatus(
   const status = withTakeover(composeParts(sources, control), takeoverFinding(sources))
   const codes = status.codes ?? []
   const found = sources.control.current?.tasks.findings([...codes, ...(status.notices ?? [])]) ?? []
-  if (found[0] === undefined) return status
-  const degraded = status.verdict === 'healthy' && { verdict: 'degraded', summary: `degraded: ${found[0].summary}` }
-  return { ...status, ...degraded, codes: [...codes, ...found] }
+  const [first] = found
+  const degraded = first &&
+    status.verdict === 'healthy' && { verdict: 'degraded', summary: `degraded: ${first.summary}` }
+  // A client looks for advice in a summary only if the cause is absent.
+  const all = [...codes, ...found].map((one) => ({ ...one, cause: one.cause ?? one.summary ?? '' }))
+  return { ...status, ...degraded, codes: all }
 }
 
 /** The finding leads, because it may be the only sign that failures send no message. Only a risk to data keeps its summary. */
@@ -237,37 +240,33 @@ function metaCodes(
   machineOf: (id: string) => string | undefined,
 ): HealthFinding[] {
   const codes: HealthFinding[] = []
-  const add = (code: HealthCodeName, severity: 'warning' | 'critical', summary: string): void => {
-    codes.push({ code, severity, summary })
+  const add = (code: HealthCodeName, severity: 'warning' | 'critical', text: FindingText): void => {
+    codes.push({ code, severity, ...text })
   }
   const silent = silentPeers(raft)
   if (silent.length > 0) {
     const old = namesOf(raft, ({ id, versionMax }) => silent.includes(id) && versionMax > 0 && versionMax < version)
     const apart = silent.filter((id) => ofOtherHistories.includes(id)).join(', ')
     const machines = shortList([...new Set(silent.flatMap((id) => machineOf(id) || []))])
+    const down = `meta ${silent.join(', ')} does not answer: ${showMetaMargin(spare)}`
+    const restart = `restart it${machines && `, or check on machine ${machines} that the drive of its data directory works and has space`}`
+    const keep = 'keep its directory, and see docs/operating/metadata.md, Stale metadata'
     const usual =
-      apart === ''
-        ? `restart it${machines && `, or check on machine ${machines} that the drive of its data directory works and has space`}`
-        : `${apart} has another history: keep its directory, and see docs/operating/metadata.md, Stale metadata`
-    const remedy =
-      old.length > 0 ? `the binary on ${old.join(', ')} is too old for version ${version}: upgrade it` : usual
-    add(
-      'META_DOWN',
-      spare > 0 ? 'warning' : 'critical',
-      `meta ${silent.join(', ')} does not answer: ${showMetaMargin(spare)}; ${remedy}`,
-    )
+      apart === '' ? withAdvice(down, restart, '; ') : withAdvice(`${down}; ${apart} has another history`, keep)
+    const tooOld = `${down}; the binary on ${old.join(', ')} is too old for version ${version}`
+    add('META_DOWN', spare > 0 ? 'warning' : 'critical', old.length > 0 ? withAdvice(tooOld, 'upgrade it') : usual)
   }
   if (raft.solo) {
     const others = raft.peers.filter((peer) => peer.id !== raft.id && peer.role === 'follower')
     const remedy = others.length > 0 ? 'bring the other meta node back' : 'add another meta node, and let it catch up'
-    add('META_ONE_COPY', 'critical', `the newest metadata has one full copy: ${remedy}`)
+    add('META_ONE_COPY', 'critical', withAdvice('the newest metadata has one full copy', remedy))
   }
   if (raft.diverged.length > 0) {
     const who = raft.diverged.join(', ')
     add(
       'META_DIVERGED',
       'critical',
-      `meta ${who} has a state that differs from ${raft.id}: replace the one that is wrong`,
+      withAdvice(`meta ${who} has a state that differs from ${raft.id}`, 'replace the one that is wrong'),
     )
   }
   const low = namesOf(raft, (peer) => peer.lowSpace)
@@ -276,11 +275,12 @@ function metaCodes(
     const effect = isRefused
       ? 'new writes are refused'
       : 'it stops when its disk is full, and refuses new writes if it becomes leader'
-    add('META_LOW_SPACE', 'critical', `the disk of meta ${low.join(', ')} is almost full: ${effect}; free up space`)
+    const cause = `the disk of meta ${low.join(', ')} is almost full: ${effect}`
+    add('META_LOW_SPACE', 'critical', withAdvice(cause, 'free up space', '; '))
   }
   const learners = namesOf(raft, (peer) => peer.role === 'learner')
   if (learners.length > 0) {
-    add('META_LEARNER', 'warning', `meta ${learners.join(', ')} is catching up and does not vote yet`)
+    add('META_LEARNER', 'warning', { summary: `meta ${learners.join(', ')} is catching up and does not vote yet` })
   }
   return codes
 }
@@ -294,8 +294,8 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
   if (hold !== undefined && hold.evidence.length > 0) codes.push(staleFinding(hold.evidence, hold.lastWriteMs))
   else if (cluster.deletesHeld || incarnation > cluster.incarnation) {
     const why = incarnation > 1 ? 'after a metadata recovery' : 'because a disk is newer than the metadata'
-    const summary = `deletes are held ${why}: check that no data is missing, then run "holdfast deletes resume"`
-    codes.push({ code: 'DELETES_HELD', severity: 'warning', summary })
+    const next = 'check that no data is missing, then run "holdfast deletes resume"'
+    codes.push({ code: 'DELETES_HELD', severity: 'warning', ...withAdvice(`deletes are held ${why}`, next) })
   }
   const versions = [...raft.peers, ...storageVersions(control.current)].map((node) => node.versionMax)
   const possible = Math.min(newestVersion, ...versions)
@@ -304,8 +304,12 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
       cluster.version < historyVersion
         ? '. Until then, a reverted system disk can go unnoticed, and newer data is then deleted'
         : ''
-    const summary = `every node supports version ${possible}, but ${cluster.version} is active: "holdfast upgrade" raises it${risk}`
-    codes.push({ code: 'VERSION_BEHIND', severity: 'warning', summary })
+    const cause = `every node supports version ${possible}, but ${cluster.version} is active`
+    codes.push({
+      code: 'VERSION_BEHIND',
+      severity: 'warning',
+      ...withAdvice(cause, `"holdfast upgrade" raises it${risk}`),
+    })
   }
   return codes
 }

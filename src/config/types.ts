@@ -80,6 +80,8 @@ export interface MetaConfig {
   readonly lifecycleDayMs?: number
   /** Up to this many chunks, the leader scans them instead of using their counts. Only tests set it. */
   readonly scannedChunksMax?: number
+  /** The kept versions that undo may have beyond the peak of the live ones. Only tests set it. */
+  readonly undoSpareRecords?: number
 }
 
 export interface CompactionConfig {

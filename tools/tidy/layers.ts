@@ -80,6 +80,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'model/health-codes.ts',
       'model/erasure/outlook.ts',
       'model/disks/tolerance.ts',
+      'model/objects/undo.ts',
       'console/objects/protocol.ts',
       'console/protocol.ts',
       'console/trend.ts',

@@ -28,7 +28,7 @@ import {
 } from './places.ts'
 import { copyOne, getOne, putOne } from './transfer/single.ts'
 import { Transfer } from './transfer/transfer.ts'
-import { atOption, beginAt, versionAt } from './rewind/past.ts'
+import { atOption, beginAt, type Gaps, refuseGaps, versionAt } from './rewind/past.ts'
 import { versionIdOption } from './versions.ts'
 import { noneIfDenied } from '../../sdk/buckets.ts'
 
@@ -137,9 +137,10 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
   const point =
     at !== undefined &&
     only?.kind === 'remote' &&
-    (await beginAt({ ...run, store: stores.from }, only.bucket, { at, prefix: only.prefix }))
+    (await beginAt({ ...run, store: stores.from }, only.bucket, { at, prefix: only.prefix }, flags))
+  const gaps: Gaps = { unknown: 0 }
   async function* list(signal: AbortSignal): AsyncGenerator<Entry> {
-    if (point) return yield* listObjects(stores.from, point, filter, signal)
+    if (point) return yield* listObjects(stores.from, point, filter, signal, (loss) => (gaps.loss = loss))
     if (only !== undefined) return yield* listTree(only, stores.from, filter, signal)
     for (const source of sources) yield* listNamed(source, stores, flags, signal)
   }
@@ -157,7 +158,7 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
   })
   await transfer.run()
   const { copied, failed, skipped, deleted } = transfer.totals
-  if (only?.kind === 'remote' && copied + failed + skipped === 0)
+  if (only?.kind === 'remote' && copied + failed + skipped === 0 && gaps.loss === undefined)
     throw point
       ? new StoreError(
           'NOT_FOUND',
@@ -168,7 +169,12 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
     // A moved directory goes too, unless something is left in it.
     for (const { kind, text } of sources) if (kind === 'local') await rmdir(encodeName(text)).catch(() => undefined)
   }
-  report(run, request, transfer)
+  try {
+    report(run, request, transfer)
+  } finally {
+    // The loss replaces the error of single objects, which were printed already.
+    if (point) await refuseGaps({ ...run, store: stores.from }, point, gaps, flags)
+  }
 }
 
 async function copySingle(run: Run, stores: Stores, { verb, target, flags }: Request, source: Place): Promise<void> {
@@ -196,7 +202,7 @@ async function copySingle(run: Run, stores: Stores, { verb, target, flags }: Req
   const version =
     flags.at === undefined
       ? { versionId: flags.versionId }
-      : await versionAt({ ...run, store: stores.from }, source.bucket, source.key, flags.at)
+      : await versionAt({ ...run, store: stores.from }, source.bucket, source.key, flags.at, flags)
   return getOne(single, source, { path: text, isDerived, range, ...version }, verb)
 }
 

@@ -21,7 +21,7 @@ import { checkConditions, ignoreNotFound } from './transfer/copy.ts'
 import { isSelectedObject, listObjects, nothingBelow } from './transfer/entries.ts'
 import { Filter, type FilterFlags, refuseFilter, withFilter } from './filter.ts'
 import { checkedUtf8 } from './local/names.ts'
-import { atOption, beginAt, listAt } from './rewind/past.ts'
+import { atOption, beginAt, type Gaps, listAt, refuseGaps } from './rewind/past.ts'
 import { addQueryCommands, printJsonList } from './query-commands.ts'
 import {
   addRevertCommand,
@@ -82,17 +82,19 @@ async function listPrefix(run: Run, target: string, flags: ListFlags): Promise<v
       if (filter.selects(entry.key.slice(prefix.lastIndexOf('/') + 1))) yield entry
     }
   }
-  const point = flags.at === undefined ? undefined : await beginAt(run, bucket, { at: flags.at, prefix })
+  const point = flags.at === undefined ? undefined : await beginAt(run, bucket, { at: flags.at, prefix }, flags)
+  const gaps: Gaps = { unknown: 0 }
   await suggestBucket(run, bucket, () => {
     if (flags.versions === true) {
       const versions = selected(versionsBelow(run, bucket, { prefix, delimiter }))
       return run.json ? printJsonList(run, versions) : printVersions(run, versions)
     }
     const entries = selected(
-      point ? listAt(run, point, delimiter) : run.store.list(bucket, { ...run.limits, prefix, delimiter }),
+      point ? listAt(run, point, delimiter, gaps) : run.store.list(bucket, { ...run.limits, prefix, delimiter }),
     )
     return run.json ? printJsonList(run, entries) : printList(run, entries)
   })
+  if (point) await refuseGaps(run, point, gaps, flags)
 }
 
 async function printList(run: Run, entries: AsyncIterable<ListEntry>): Promise<void> {

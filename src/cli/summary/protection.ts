@@ -36,6 +36,8 @@ export const noticesOfProtection: readonly string[] = [
 const machinesMin = 3
 /** An archive's task often fails once in an election. */
 const failuresMin = 3
+/** Nobody notices and reverts a mistake in less time. */
+const usefulReachMs = 3_600_000
 const unknown: Answer = { state: 'unknown', text: 'the leader is too old to say' }
 const beingChecked: Answer = { state: 'unknown', text: 'the leader is still checking the copies' }
 const notNow: Answer = { state: 'no', text: 'not until the failure above is repaired' }
@@ -149,6 +151,13 @@ function againstMachine(facts: ProtectionFacts): Answer {
   return { state: 'no', text: `${what} has no copy on another machine: "holdfast doctor"` }
 }
 
+/** For what undo has given up. */
+function showFallback({ archives = [] }: ClusterStatus): string {
+  return archives.some(({ point }) => point !== null)
+    ? 'for earlier deletes: "holdfast archive get"'
+    : 'no archive has earlier deletes'
+}
+
 function againstDelete(facts: ProtectionFacts): Answer {
   const { undo } = facts.status
   const final = 'only in buckets with versioning'
@@ -159,11 +168,18 @@ function againstDelete(facts: ProtectionFacts): Answer {
     return { state: 'no', text: `${final}: "holdfast ${command}"` }
   }
   const reach = horizonMs === 0 ? 'undo is on' : `undo reaches back ${showAge(Math.max(0, facts.nowMs - horizonMs))}`
-  const isShortened = limitedBy === 'space' || limitedBy === 'metadata'
+  const isCut = limitedBy === 'space' || limitedBy === 'metadata'
+  const isShort = has(facts.status, 'UNDO_SHORT')
+  const isShortened = isCut || isShort
   const gaps = [
     ...(isShortened ? ['limited by space'] : []),
     ...(bucketsOff > 0 ? [`off in ${plural(bucketsOff, 'bucket')}`] : []),
   ]
+  if (isShort) {
+    // A drill that passed earlier proves nothing about this reach.
+    const state = isCut && facts.nowMs - horizonMs < usefulReachMs ? 'no' : 'partly'
+    return { state, text: `${[reach, ...gaps].join(', ')}; ${showFallback(facts.status)}` }
+  }
   // The drill's writes would take the space of what undo keeps.
   const canRun = !isShortened && !has(facts.status, 'MASS_DELETE')
   const answer = provenByDrill([reach, ...gaps].join(', '), ['wrong-delete'], facts, canRun)

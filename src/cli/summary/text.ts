@@ -23,6 +23,7 @@ const urgentNotices: readonly string[] = [
   'MASS_DELETE',
   'DRILL_RUNNING',
   'SPACE_LOW',
+  'UNDO_SHORT',
   'META_FILLING_UP',
   'INSECURE',
   'JOURNAL_LAGGING',

@@ -1,5 +1,6 @@
 /** The JSON of the routes for objects and bucket settings. Names are user input: render them as text. */
 
+import type { RewindStep } from '../../sdk/rewind/types.ts'
 import type { ExpiryPreview } from '../../sdk/api/bucket-types.ts'
 import type { Tags } from '../../sdk/api/object-types.ts'
 import type { BucketUndo } from '../../sdk/undo/types.ts'
@@ -87,4 +88,9 @@ export interface RemovedBuckets {
   /** The last to be removed comes first. */
   readonly buckets: readonly BucketUndo[]
   readonly total: number
+}
+
+export interface RewindAnswer extends RewindStep {
+  /** In the last step, if it has a loss: where the archive has those objects. */
+  readonly archive?: string
 }

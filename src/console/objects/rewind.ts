@@ -1,11 +1,12 @@
 /** Rewind, deleted objects and new folders. The page asks for each step of a rewind, so the console keeps no state. */
 
+import { findArchiveAdvice } from '../../cli/data/rewind/archive.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { isCleanPath, quote } from '../../model/names.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
-import type { RewindStart, RewindStep } from '../../sdk/rewind/types.ts'
+import type { RewindStart } from '../../sdk/rewind/types.ts'
 import type { Input } from '../routes/input.ts'
-import type { DeletedPage, RemovedBuckets } from './protocol.ts'
+import type { DeletedPage, RemovedBuckets, RewindAnswer } from './protocol.ts'
 
 const stepMax = 200
 
@@ -25,15 +26,15 @@ export async function listRemoved(store: Store, _input: Input, limits: CallLimit
 }
 
 /** It only plans, unless `apply` is set. */
-export function rewindStep(store: Store, input: Input, limits: CallLimits): Promise<RewindStep> {
+export async function rewindStep(store: Store, input: Input, limits: CallLimits): Promise<RewindAnswer> {
   const required = (name: string): number => {
     input.text(name)
     return input.integer(name)
   }
-  return store.rewind.step(
+  const place = { bucket: input.userBucket(), prefix: input.optional('prefix') }
+  const step = await store.rewind.step(
     {
-      bucket: input.userBucket(),
-      prefix: input.optional('prefix'),
+      ...place,
       atMs: required('atMs'),
       skipAfter: required('skipAfter'),
       keptOf: input.integer('keptOf') || undefined,
@@ -48,6 +49,9 @@ export function rewindStep(store: Store, input: Input, limits: CallLimits): Prom
       limit: stepMax,
     },
   )
+  const { loss, next } = step
+  if (loss === undefined || next !== undefined) return step
+  return { ...step, archive: (await findArchiveAdvice(store, { ...place, loss }, limits)).text }
 }
 
 /** A folder counts as deleted if it has versions and no current object. */

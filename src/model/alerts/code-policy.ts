@@ -58,6 +58,8 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   TASK_FAILING: after(5 * minute),
   TASK_STALLED: after(5 * minute),
   SPACE_LOW: after(5 * minute),
+  // A cluster that is full and busy has it all the time.
+  UNDO_SHORT: { delayMs: 10 * minute, repeatMs: 7 * dayMs, role: 'effect' },
   META_FILLING_UP: after(5 * minute),
   REPAIR_STUCK: after(5 * minute),
   ADDRESS_AT_RISK: effect(5 * minute),

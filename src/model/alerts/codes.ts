@@ -22,8 +22,9 @@ export const alertCodes = {
     meaning:
       'Most of a bucket was deleted or overwritten within a short time, which is unusual for that bucket and access key. This is a notice: it does not change the verdict.',
     check: 'Ask the owner of the access key whether it was intended. If so, do nothing.',
-    act: 'If it was a mistake, stop the client or rule first. Run the `revert` command of the message, which only prints a plan, and repeat it with `--yes`. That also takes back later changes by others. Act soon, because kept data gives way to new data. After replication, revert at the source.',
-    verify: 'The objects are back. The notice ends after the revert or after a day, without another message.',
+    act: 'If it was a mistake, stop the client or rule first. Run the `revert` command of the message, which only prints a plan, and repeat it with `--yes`. That also takes back later changes by others. Act soon, because kept data gives way to new data. What undo has given up can come only from an archive. After replication, revert at the source.',
+    verify:
+      'The objects are back. The notice ends when a revert has restored all of them, or after a day, without another message.',
     undo: 'Revert again, to the time before the first revert.',
     page: 'alerts.md#a-mass-delete',
   },

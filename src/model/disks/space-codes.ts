@@ -11,6 +11,15 @@ export const spaceCodes = {
     undo: 'Removed objects cannot be brought back.',
     page: 'space.md#warnings',
   },
+  UNDO_SHORT: {
+    meaning:
+      'Undo has given up versions that were removed less than a day ago, or within a shorter period, because the disks or the metadata had no room. An earlier wrong delete can be repaired only from an archive. Live data is not affected. This is a notice: it does not change the verdict.',
+    check: '`holdfast bucket undo` shows how far each bucket reaches, and how much it keeps.',
+    act: 'Add the space that the message names. It is what undo has given up of the last day, so it can grow during the first day. Or turn undo off for a bucket of disposable data with `holdfast bucket undo BUCKET off`.',
+    verify: 'The reach grows again. The notice clears when it is a day.',
+    undo: 'Not possible: the versions are gone.',
+    page: 'undo.md#how-far-it-reaches',
+  },
   CONVERSION_BACKLOG: {
     meaning:
       'Objects wait for erasure coding, and take the space of three replicas meanwhile. On nearly full disks, that slows or stops the puts, and this is a warning after 30 s. Otherwise it is a notice after 6 hours.',

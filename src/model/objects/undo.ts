@@ -41,3 +41,41 @@ export function parseKeptId(versionId: string): KeptId | undefined {
 export function isKeptId(versionId: string): boolean {
   return parseKeptId(versionId) !== undefined
 }
+
+/** The objects of a past time that undo has given up, or has never kept. */
+export interface UndoLoss {
+  /** The count is exact if both bounds are equal. */
+  readonly atLeast: number
+  /** Null if undo has no record of that time. */
+  readonly atMost: number | null
+  /** None of them was written before this time. */
+  readonly firstWrittenMs: number
+  /** All of them were current from this time until before `firstReplacedMs`. */
+  readonly lastWrittenMs: number
+  readonly firstReplacedMs: number
+}
+
+export function uncountedLoss(atMs: number, firstWrittenMs = 0): UndoLoss {
+  return { atLeast: 0, atMost: null, firstWrittenMs, lastWrittenMs: atMs, firstReplacedMs: atMs + 1 }
+}
+
+/** For different objects of the same time. */
+export function sumOfLosses(a: UndoLoss | undefined, b: UndoLoss | undefined): UndoLoss | undefined {
+  if (a === undefined || b === undefined) return a ?? b
+  return {
+    atLeast: a.atLeast + b.atLeast,
+    atMost: a.atMost === null || b.atMost === null ? null : a.atMost + b.atMost,
+    firstWrittenMs: Math.min(a.firstWrittenMs, b.firstWrittenMs),
+    lastWrittenMs: Math.max(a.lastWrittenMs, b.lastWrittenMs),
+    firstReplacedMs: Math.min(a.firstReplacedMs, b.firstReplacedMs),
+  }
+}
+
+export function showLoss({ atLeast, atMost }: UndoLoss): string {
+  const objects = (count: number): string => `${count} ${count === 1 ? 'object' : 'objects'} of that time`
+  if (atMost === null && atLeast === 0)
+    return 'undo has no record of that time, so any number of objects may be missing'
+  if (atMost === null) return `undo has given up at least ${objects(atLeast)}`
+  if (atLeast === 0) return `undo may have given up as many as ${objects(atMost)}`
+  return `undo has given up ${atLeast === atMost ? '' : `${atLeast} to `}${objects(atMost)}`
+}

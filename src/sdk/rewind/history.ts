@@ -5,6 +5,7 @@
  */
 
 import { nullVersionId } from '../../model/objects/attributes.ts'
+import { uncountedLoss, type UndoLoss } from '../../model/objects/undo.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Call } from '../meta/cluster-version.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -32,6 +33,15 @@ interface Histories {
   readonly next: string | undefined
   /** How far undo reached after the last read. 0 without undo. */
   readonly horizonMs: number
+  readonly loss: UndoLoss | undefined
+}
+
+/** An older leader tells only the horizon. */
+export function lossIn({ loss, horizonMs }: holdfast.v1.ListVersionsReply, atMs: number): UndoLoss | undefined {
+  if (!loss) return atMs < horizonMs ? uncountedLoss(atMs) : undefined
+  const { atLeast, atMost, isUncounted, firstWrittenMs, lastWrittenMs, firstReplacedMs } = loss
+  if (atMost === 0 && !isUncounted) return undefined
+  return { atLeast, atMost: isUncounted ? null : atMost, firstWrittenMs, lastWrittenMs, firstReplacedMs }
 }
 
 /** Takes the versions of one key, newest first. */
@@ -92,9 +102,10 @@ export async function readHistories(
   { after, limit, delimiter }: PageOptions,
   call: Call,
 ): Promise<Histories> {
-  const { bucket, prefix, exact = false, keptOf: withKeptOf = 0 } = point
+  const { bucket, prefix, atMs, exact = false, keptOf: withKeptOf = 0 } = point
+  const undo = { withKeptOf, lossQuery: { atMs, exact } }
   const read = (options: PageOptions, afterVersionId = ''): Promise<holdfast.v1.ListVersionsReply> => {
-    const request = { ...pageRequest(bucket, { prefix, delimiter, ...options }), afterVersionId, withKeptOf }
+    const request = { ...pageRequest(bucket, { prefix, delimiter, ...options }), afterVersionId, ...undo }
     return meta.call('listVersions', request, { ...call, attemptMs: listMs })
   }
   // A key sorts before all longer keys that begin with it.
@@ -118,5 +129,7 @@ export async function readHistories(
     for (const entry of page.entries) if (entry.key === last.key) last.add(entry, page.timeMs)
   }
   const { horizonMs } = page
-  return { keys: scans.map((scan) => scan.history(horizonMs)), next, horizonMs }
+  const keys = scans.map((scan) => scan.history(horizonMs))
+  const isFound = exact && keys[0]?.past !== undefined
+  return { keys, next, horizonMs, loss: isFound ? undefined : lossIn(page, atMs) }
 }

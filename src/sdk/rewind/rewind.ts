@@ -13,7 +13,7 @@ import { checkBucket, checkText, checkWholeNumber } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
 import { pageRequest } from '../versions.ts'
-import { readHistories } from './history.ts'
+import { lossIn, readHistories } from './history.ts'
 import { rewindPage } from './page.ts'
 import { checkVersioning, type Settings, warningsOf } from './settings.ts'
 import { findSource, horizonWarning } from './source.ts'
@@ -22,6 +22,7 @@ import { resolveTime } from './time.ts'
 import type {
   PastEntry,
   Rewind,
+  RewindAction,
   RewindListOptions,
   RewindOptions,
   RewindPoint,
@@ -33,6 +34,7 @@ import type {
 const clockWaitMsMax = 4096
 /** The page size of the search for one object below a common prefix. */
 const probeLimit = 50
+const leftBehind: readonly RewindAction[] = ['changed', 'unknown', 'failed']
 
 interface Deps {
   readonly env: Env
@@ -102,12 +104,14 @@ export class Rewinder implements Rewind {
       if (into !== undefined) checkInto(into)
       const first = pageRequest(bucket, { prefix, limit: 1 })
       const { kept, lack, ...source } = await findSource(this.#deps, bucket, at, { signal })
-      const request = { ...first, withKeptOf: kept?.number ?? 0 }
+      const request = { ...first, withKeptOf: kept?.number ?? 0, lossQuery: { atMs: source.atMs ?? 0 } }
       const read = (): Promise<holdfast.v1.ListVersionsReply> => meta.call('listVersions', request, { signal })
-      const { timeMs: startedMs, index: skipAfter, horizonMs } = await read().catch(explainMissing(bucket, lack))
+      const page = await read().catch(explainMissing(bucket, lack))
+      const { timeMs: startedMs, index: skipAfter, horizonMs } = page
       const atMs = source.atMs ?? resolveTime(at, startedMs)
       const warnings = [...source.warnings, ...(atMs < horizonMs ? [horizonWarning(horizonMs)] : [])]
-      const undo = kept && { keptOf: kept.number, horizonMs }
+      const loss = lossIn(page, atMs)
+      const undo = kept && { keptOf: kept.number, horizonMs, ...(loss && { loss }) }
       const start = { bucket, prefix, atMs, startedMs, skipAfter, ...undo, warnings }
       if (kept?.removedMs) return this.#beginRemoved({ ...start, into: into ?? bucket }, readOnly, signal)
       if (into !== undefined) {
@@ -184,7 +188,10 @@ export class Rewinder implements Rewind {
         throw isStoreError(error) && !dryRun ? withOutcome(error, 'unknown') : error
       })
       const warning = lateWarning(point, page.horizonMs)
-      return { outcomes, same: keys.length - outcomes.length, next: page.next, ...(warning && { warning }) }
+      const { next, loss } = page
+      const isComplete = loss === undefined && !outcomes.some(({ action }) => leftBehind.includes(action))
+      const same = keys.length - outcomes.length
+      return { outcomes, same, next, isComplete, ...(warning && { warning }), ...(loss && { loss }) }
     })
   }
 
@@ -201,7 +208,7 @@ export class Rewinder implements Rewind {
     }
     do {
       const page = { ...options, after }
-      const { keys, next, horizonMs } = await this.#within(options, (signal) =>
+      const { keys, next, horizonMs, loss } = await this.#within(options, (signal) =>
         readHistories(this.#deps.meta, point, page, { signal }),
       )
       const warning = lateWarning(point, horizonMs)
@@ -226,11 +233,12 @@ export class Rewinder implements Rewind {
           yield { kind: 'prefix', key }
       }
       after = next
+      if (next === undefined && loss !== undefined) options.onLoss?.(loss)
     } while (after !== undefined)
   }
 
   #hadAny(point: RewindPoint, limits: RewindListOptions): Promise<boolean> {
-    const below = this.list(point, { ...limits, delimiter: undefined, limit: probeLimit })
+    const below = this.list(point, { ...limits, delimiter: undefined, onLoss: undefined, limit: probeLimit })
     return below.next().then(({ done }) => done !== true, ifDenied(true))
   }
 }

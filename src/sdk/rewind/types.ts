@@ -1,8 +1,11 @@
 /** The public types of `store.rewind` (docs/operating/rewind.md). Its calls need cluster version 5, and 6 for undo. */
 
 import type { ErrorCode } from '../../model/errors.ts'
+import type { UndoLoss } from '../../model/objects/undo.ts'
 import type { CallLimits } from '../api/call-limits.ts'
 import type { ObjectEntry } from '../api/put-types.ts'
+
+export type { UndoLoss }
 
 export interface RewindOptions extends CallLimits {
   /** ISO 8601 with a zone, an age such as `2h` by cluster time, or milliseconds since 1970. */
@@ -36,6 +39,8 @@ export interface RewindStart extends RewindPoint {
   readonly startedMs: number
   /** Where the history may be incomplete, and what the bucket's settings do to restored objects. */
   readonly warnings: readonly string[]
+  /** Set if undo has given up objects of that time below the prefix, or may have. */
+  readonly loss?: UndoLoss | undefined
 }
 
 export interface RewindStepOptions extends CallLimits {
@@ -72,12 +77,21 @@ export interface RewindStep {
   readonly next?: string | undefined
   /** Set if undo has given up that time since `begin`, so that keys may be missing. */
   readonly warning?: string | undefined
+  /**
+   * Set if undo has given up objects of that time, or may have. A deleted one has no outcome. It is about all keys of the
+   * point, so the last step has the total. That includes objects which were restored before undo gave them up.
+   */
+  readonly loss?: UndoLoss | undefined
+  /** False with a `loss`, or a key that is `changed`, `unknown` or `failed`. A rewind is complete if all its steps are. */
+  readonly isComplete: boolean
 }
 
 export interface RewindListOptions extends CallLimits {
   readonly delimiter?: string | undefined
   /** Called at most once, with the `warning` that a step would have. */
   readonly onWarning?: ((warning: string) => void) | undefined
+  /** Called after the last entry, with the `loss` that the last step would have. */
+  readonly onLoss?: ((loss: UndoLoss) => void) | undefined
 }
 
 export type PastEntry =

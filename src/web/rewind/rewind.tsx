@@ -4,7 +4,9 @@ import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { exactTime, noTotals, showTotals, type Totals, withStep } from '../../cli/data/rewind/totals.ts'
 import { showName } from '../../cli/format.ts'
-import type { RewindOutcome, RewindStart, RewindStep } from '../../sdk/rewind/types.ts'
+import type { RewindAnswer } from '../../console/objects/protocol.ts'
+import { showLoss } from '../../model/objects/undo.ts'
+import type { RewindOutcome, RewindStart } from '../../sdk/rewind/types.ts'
 import { messageOf, postJson } from '../api.ts'
 import { ErrorNote, showCount } from '../labels.tsx'
 import { Action, Choice, Field, type Step, type Values } from '../manage/forms.tsx'
@@ -20,6 +22,9 @@ interface Progress {
   readonly listed: number
   readonly error?: string
   readonly warning?: string | undefined
+  /** What undo has given up, and where the archive has it. */
+  readonly lost?: string | undefined
+  readonly isComplete: boolean
 }
 
 interface PassProps {
@@ -34,10 +39,12 @@ function rankOf({ action, note }: RewindOutcome): number {
   return note !== undefined || action === 'changed' ? 0 : action === 'newer' ? 2 : 1
 }
 
-function advanced(before: Progress, step: RewindStep): Progress {
+function advanced(before: Progress, step: RewindAnswer): Progress {
   const shown = [...before.shown, ...step.outcomes].sort((a, b) => rankOf(a) - rankOf(b)).slice(0, shownMax)
   const listed = before.listed + step.outcomes.length
-  return { ...before, totals: withStep(before.totals, step), shown, listed, warning: before.warning ?? step.warning }
+  const lost = step.loss && [showLoss(step.loss), ...(step.archive === undefined ? [] : [step.archive])].join('; ')
+  const verdict = { warning: before.warning ?? step.warning, lost, isComplete: before.isComplete && step.isComplete }
+  return { ...before, totals: withStep(before.totals, step), shown, listed, ...verdict }
 }
 
 function parametersOf({ bucket, prefix, into = '', atMs, skipAfter, keptOf = 0, horizonMs = 0 }: RewindStart): Values {
@@ -47,11 +54,12 @@ function parametersOf({ bucket, prefix, into = '', atMs, skipAfter, keptOf = 0, 
 
 /** Goes through the keys while it is shown. */
 function Pass({ start, deleteNewer, apply, onEnd }: PassProps): VNode {
-  const [{ state, totals, shown, listed, error, warning }, setProgress] = useState<Progress>({
+  const [{ state, totals, shown, listed, error, warning, lost, isComplete }, setProgress] = useState<Progress>({
     state: 'running',
     totals: noTotals,
     shown: [],
     listed: 0,
+    isComplete: true,
   })
   const isStopped = useRef(false)
   const stop = (): void => {
@@ -61,7 +69,7 @@ function Pass({ start, deleteNewer, apply, onEnd }: PassProps): VNode {
     const request = { ...parametersOf(start), deleteNewer, apply }
     const run = async (): Promise<Partial<Progress>> => {
       for (let after = ''; !isStopped.current; ) {
-        const step = await postJson<RewindStep>('/api/rewind/step', { ...request, after })
+        const step = await postJson<RewindAnswer>('/api/rewind/step', { ...request, after })
         setProgress((before) => advanced(before, step))
         if (step.next === undefined) return { state: 'done' }
         after = step.next
@@ -75,7 +83,8 @@ function Pass({ start, deleteNewer, apply, onEnd }: PassProps): VNode {
     run().then(end, (thrown) => end({ state: 'stopped', error: messageOf(thrown) }))
     return stop
   }, [])
-  const titles = { running: apply ? 'Rewinding' : 'Planning', done: apply ? 'Finished' : 'Plan', stopped: 'Stopped' }
+  const ended = isComplete ? 'Finished' : 'Incomplete'
+  const titles = { running: apply ? 'Rewinding' : 'Planning', done: apply ? ended : 'Plan', stopped: 'Stopped' }
   return (
     <>
       <p role="status">
@@ -90,6 +99,7 @@ function Pass({ start, deleteNewer, apply, onEnd }: PassProps): VNode {
         </p>
       )}
       {warning !== undefined && <p class="trouble">Warning: {warning}.</p>}
+      {lost !== undefined && <p class="trouble">Not everything returns: {lost}</p>}
       {error !== undefined && <ErrorNote error={error} />}
       {apply && state === 'stopped' && <p>To continue, rewind to {exactTime(start.atMs)} again.</p>}
       <ul class="keys">

@@ -150,6 +150,13 @@ describe('the summary of the status', () => {
     expect(protection('a wrong delete', { undo })).to.match(/^partly: .*limited by space; not proven$/)
   })
 
+  it('claims no protection against a wrong delete while undo reaches back only seconds', () => {
+    const undo = { ...cluster().undo, limitedBy: 'space', horizonMs: nowMs - 5000 }
+    const short = { undo, notices: [finding('UNDO_SHORT')] }
+    expect(protection('a wrong delete', short)).to.match(/^no: undo reaches back 5 s.*holdfast archive get/)
+    expect(protection('a wrong delete', { ...short, archives: [] })).to.match(/no archive has earlier deletes$/)
+  })
+
   describe('in a failure', () => {
     const deadDisk = node('c', { disks: [{ number: 5, path: '/disks/a', serial: '', state: 'failed' }] })
     const replace = 'failed: disk 5 (c:/disks/a): EIO; mount a new drive there and run "holdfast disk replace 5"'

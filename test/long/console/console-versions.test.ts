@@ -85,7 +85,7 @@ requires(aBrowser).describe('long: versions in the console', () => {
       expect(await keys()).to.deep.equal(['kept/b'])
       await store.put(bucket, 'raced', 'written after the plan')
       await press('Rewind')
-      await page.getByText('Finished: 1 object restored (4 B), 1 unchanged, 1 changed meanwhile').waitFor()
+      await page.getByText('Incomplete: 1 object restored (4 B), 1 unchanged, 1 changed meanwhile').waitFor()
       await press('Close')
 
       await press('New folder')

@@ -10,6 +10,7 @@ import {
 } from '../../../src/core/meta/mass-delete/judge.ts'
 import { massDeleteNotices } from '../../../src/core/meta/mass-delete/notices.ts'
 import type { Actor, Burst, MassDeleteRecord } from '../../../src/core/meta/mass-delete/schema.ts'
+import { uncountedLoss } from '../../../src/model/objects/undo.ts'
 
 const dayMs = 86_400_000
 const actor: Actor = { kind: 'client', accessKeyId: 'HFAPP', user: 'app' }
@@ -101,7 +102,13 @@ describe('a mass delete', () => {
   const dayOf = ({ finding }: MassDeleteRecord): number => finding!.startMs / dayMs
   const key = (accessKeyId: string) => ({ actor: { ...actor, accessKeyId } })
   const first = on(1, noMassDeletes)
-  const context = { nowMs: 1.5 * dayMs, numberOf: () => 1, seesNames: () => true }
+  const context = {
+    nowMs: 1.5 * dayMs,
+    numberOf: () => 1,
+    seesNames: () => true,
+    givenUp: () => undefined,
+    archiveOf: () => undefined,
+  }
 
   it('is usual if it recurs within 8 days, also in a new bucket or with a new temporary key', () => {
     expect(dayOf([2, 3, 10, 17].reduce((record, day) => on(day, record, { bucketNumber: day }), first))).to.equal(1)
@@ -112,7 +119,27 @@ describe('a mass delete', () => {
   it('is unusual for another key, for a key that only overwrote, and after a revert of most of it', () => {
     expect(dayOf(on(2, first, key('HFOTHER')))).to.equal(2)
     expect(dayOf(on(2, on(1, noMassDeletes, { deleted: 0, overwritten: 200 })))).to.equal(2)
-    expect([1, 101].map((restored) => dayOf(on(2, afterRestores(first, restored))))).to.eql([1, 2])
+    expect([1, 101].map((restored) => dayOf(on(2, afterRestores(first, { restored }))))).to.eql([1, 2])
+  })
+
+  it('ends only when all its objects are back', () => {
+    const counts = [{ restored: 199 }, { restored: 200, hasLoss: true }, { restored: 200, before: 199 }]
+    expect(counts.map((one) => afterRestores(first, one).finding?.isReverted)).to.eql([false, false, true])
+    expect(afterRestores(first, { restored: 150, before: 101 })).to.equal(first)
+  })
+
+  it('names the archive for what undo has given up, and offers no revert that would restore nothing', () => {
+    const loss = { ...uncountedLoss(0), atLeast: 48, atMost: 48 }
+    const shown = (keepsAny: boolean, archive?: string) =>
+      massDeleteNotices(new Map([['photos', first]]), {
+        ...context,
+        givenUp: () => ({ loss, keepsAny }),
+        archiveOf: () => archive,
+      })[0]?.summary
+    expect(shown(true)).to.match(/given up 48 objects.*holdfast revert.*there is no archive/)
+    expect(shown(false, 'main'))
+      .to.include('`holdfast archive get 1970-01-01T23:59:59.999Z photos --into archived-9 --name main`')
+      .and.not.include('revert')
   })
 
   it('of two keys is one finding, with the earlier time', () => {

@@ -7,6 +7,8 @@ const core: Finder = { by: 'test', file: 'test/core/meta/undo.test.js' }
 const leader: Finder = { by: 'test', file: 'test/meta/control/undo.slow.test.js' }
 const rewind: Finder = { by: 'test', file: 'test/sdk/rewind/undo.test.js' }
 const command: Finder = { by: 'test', file: 'test/cli/undo/erase.test.js' }
+const loss: Finder = { by: 'test', file: 'test/cli/undo/loss.test.js' }
+const records: Finder = { by: 'test', file: 'test/meta/control/undo-records.slow.test.js' }
 const versions = 'core/meta/objects/versions.js'
 const manifests = 'core/meta/objects/manifests.js'
 const queue = 'core/meta/undo/queue.js'
@@ -33,6 +35,7 @@ export const undo: readonly Mutant[] = [
     'atMs < horizonMs',
     'false',
   ]),
+  mutant('undo rule 2: a forgotten version is not counted', queue, loss, ['kept?.isMarker === false', 'false']),
   mutant('undo rule 3: kept data blocks a put', pressure, leader, [
     'await this.#parts.undo.space.release(needs, last, expiringMs)',
     'false',
@@ -43,7 +46,11 @@ export const undo: readonly Mutant[] = [
   mutant('undo rule 4: one clock ends a period', queue, core, ['> confirmedMs(tx)', '> tx.nowMs']),
   mutant('undo rule 4: held deletes hold nothing', queue, core, ['tx.cluster().deletesHeld', 'false']),
   mutant('undo rule 4: the records have no limit', 'core/space/undo-records.js', core, [
-    'kept + live - peak - spareRecords',
+    'kept + live - peak - spare',
+    '0',
+  ]),
+  mutant('undo rule 4: a large delete counts as churn', 'core/space/undo-records.js', records, [
+    'peakOf(samples).weight',
     '0',
   ]),
   mutant('undo rule 5: any reader gets a kept version', 'meta/access/rights.js', rewind, [

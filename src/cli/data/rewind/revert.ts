@@ -3,11 +3,13 @@
 import { shellWord } from '../../../base/shell-word.ts'
 import { type ErrorCode, StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
+import { showLoss, sumOfLosses, uncountedLoss, type UndoLoss } from '../../../model/objects/undo.ts'
 import type { RewindOutcome, RewindPoint, RewindStep, RewindStepOptions } from '../../../sdk/rewind/types.ts'
 import { type CommonOptions, parseTarget, type Run, warn } from '../../context.ts'
 import { plural, showName } from '../../format.ts'
 import { isDenied } from '../objects-at.ts'
-import { beginAt } from './past.ts'
+import { type ArchiveAdvice, findArchiveAdvice } from './archive.ts'
+import { beginAt, connectionOf } from './past.ts'
 import { exactTime, noTotals, showTotals, type Totals, withStep } from './totals.ts'
 
 export interface RewindFlags extends CommonOptions {
@@ -18,10 +20,8 @@ export interface RewindFlags extends CommonOptions {
   readonly into?: string
 }
 
-/** It names the cluster as the user did, because a pasted command must not reach another one. */
 function commandOf(target: string, atMs: number, flags: RewindFlags): string {
-  const { into, skipAfter, meta, profile, dir, ca, cert, certKey } = flags
-  const named = Object.entries({ into, 'skip-after': skipAfter, meta, profile, dir, ca, cert, 'cert-key': certKey })
+  const named = Object.entries({ into: flags.into, 'skip-after': flags.skipAfter })
   return [
     'holdfast',
     'revert',
@@ -30,12 +30,13 @@ function commandOf(target: string, atMs: number, flags: RewindFlags): string {
     exactTime(atMs),
     ...(flags.deleteNewer === true ? ['--delete-newer'] : []),
     ...named.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, String(value)])),
+    ...connectionOf(flags),
   ]
     .map(shellWord)
     .join(' ')
 }
 
-/** The object `key` and everything below `key/`, but not `key2`. */
+/** The object `key` and everything below `key/`, but not `key2`. Each step has the loss of both. */
 async function* stepsOf(
   run: Run,
   point: RewindPoint,
@@ -43,8 +44,9 @@ async function* stepsOf(
   options: RewindStepOptions,
 ): AsyncGenerator<RewindStep> {
   const { rewind } = run.store
+  let single: RewindStep | undefined
   try {
-    if (key !== point.prefix) yield await rewind.step({ ...point, prefix: key, exact: true }, options)
+    if (key !== point.prefix) yield (single = await rewind.step({ ...point, prefix: key, exact: true }, options))
   } catch (error) {
     // A grant on `key/` does not allow the listing of `key`.
     if (!isDenied(error)) throw error
@@ -52,7 +54,7 @@ async function* stepsOf(
   let after: string | undefined
   do {
     const step = await rewind.step(point, { ...options, after })
-    yield step
+    yield { ...step, loss: sumOfLosses(single?.loss, step.loss) }
     after = step.next
   } while (after !== undefined)
 }
@@ -65,13 +67,29 @@ class Report {
   totals: Totals = noTotals
   /** Of the first key that failed. */
   code: ErrorCode | undefined
-  /** Set if undo gave up the time during the run. */
-  warning: string | undefined
+  loss: UndoLoss | undefined
+  /** Set if objects are missing that an archive may have. */
+  archive: ArchiveAdvice | undefined
+  isComplete = true
   readonly #run: Run
+  readonly #findArchive: (loss: UndoLoss | undefined) => Promise<ArchiveAdvice>
   #printed = 0
+  #hasWarned = false
+  #hasUnreadable = false
 
-  constructor(run: Run) {
+  constructor(run: Run, findArchive: (loss: UndoLoss | undefined) => Promise<ArchiveAdvice>) {
     this.#run = run
+    this.#findArchive = findArchive
+  }
+
+  #count(step: RewindStep): void {
+    this.totals = withStep(this.totals, step)
+    if (!this.#hasWarned && step.warning !== undefined) warn(this.#run.surroundings, step.warning)
+    this.#hasWarned ||= step.warning !== undefined
+    this.#hasUnreadable ||= step.outcomes.some(({ code }) => code === 'DATA_LOST' || code === 'NOT_FOUND')
+    this.code ??= step.outcomes.find(({ code }) => code !== undefined)?.code
+    this.loss = step.loss
+    this.isComplete &&= step.isComplete
   }
 
   /** The JSON document is closed after a failure too. */
@@ -83,15 +101,17 @@ class Report {
     let finished = false
     try {
       for await (const step of steps) {
-        this.totals = withStep(this.totals, step)
-        if (this.warning === undefined && step.warning !== undefined) warn(surroundings, step.warning)
-        this.warning ??= step.warning
-        this.code ??= step.outcomes.find(({ code }) => code !== undefined)?.code
+        this.#count(step)
         if (step.outcomes.length > 0) await write(step.outcomes.map(json ? asJson : lineOf).join(''))
       }
       finished = true
+      // The times of the loss do not describe an unreadable version.
+      if (this.#hasUnreadable || this.loss !== undefined || this.totals.unknown > 0)
+        this.archive = await this.#findArchive(this.#hasUnreadable ? undefined : this.loss)
     } finally {
-      if (json) await write(`],"totals":${JSON.stringify(this.totals)},"finished":${finished}}\n`)
+      const { totals, loss, archive } = this
+      const tail = { totals, finished, isComplete: finished && this.isComplete, loss, archive }
+      if (json) await write(`],${JSON.stringify(tail).slice(1)}\n`)
     }
   }
 }
@@ -107,7 +127,7 @@ function nothingFound(target: string, { bucket, atMs, keptOf }: RewindPoint): St
 export async function revertTo(run: Run, target: string, at: string, flags: RewindFlags): Promise<void> {
   const { bucket, key } = parseTarget(target)
   const prefix = key === '' || key.endsWith('/') ? key : `${key}/`
-  const start = await beginAt(run, bucket, { at, prefix, readOnly: false, into: flags.into })
+  const start = await beginAt(run, bucket, { at, prefix, readOnly: false, into: flags.into }, flags)
   const skipAfter = Math.min(start.skipAfter, flags.skipAfter ?? start.skipAfter)
   const point = { ...start, skipAfter }
   const dryRun = flags.dryRun === true || flags.yes !== true
@@ -125,21 +145,30 @@ export async function revertTo(run: Run, target: string, at: string, flags: Rewi
   say(`${dryRun ? 'plan to return' : 'returning'} ${target} to ${exactTime(start.atMs)}`)
   // Printed before the first change, because the process may be killed.
   if (!dryRun) say(`if interrupted: ${command}`, ...undoLines)
-  const report = new Report(run)
+  const report = new Report(run, (loss = uncountedLoss(start.atMs)) =>
+    findArchiveAdvice(run.store, { bucket, prefix: key, loss, connection: connectionOf(flags) }, run.limits),
+  )
   const steps = stepsOf(run, point, key, { ...run.limits, dryRun, deleteNewer: flags.deleteNewer })
-  await report.print({ ...point, dryRun, command, undo }, steps).catch((error: unknown) => {
+  await report.print({ ...point, loss: undefined, dryRun, command, undo }, steps).catch((error: unknown) => {
     if (!dryRun) say(`stopped before the end. To continue: ${command}`, ...undoLines)
     throw error
   })
-  const { totals, code = 'CONDITION_FAILED' } = report
-  if (Object.values(totals).every((count) => count === 0)) throw nothingFound(target, point)
+  const { totals, loss, archive, code = 'CONDITION_FAILED' } = report
+  if (loss === undefined && Object.values(totals).every((count) => count === 0)) throw nothingFound(target, point)
   say(showTotals(totals, dryRun))
+  if (archive !== undefined)
+    say(`${loss === undefined ? 'some objects of that time are missing' : showLoss(loss)}; ${archive.text}`)
   if (totals.newer > 0) say('--delete-newer deletes the newer objects')
   const hasChanges = totals.restore + totals.delete > 0
   if (hasChanges) say(...(dryRun ? [`to do it: ${command}`] : undoLines))
-  if (flags.dryRun === true) return
-  if (dryRun && hasChanges) throw new StoreError('CONDITION_FAILED', 'not done: check the plan, and give --yes')
   const left = totals.changed + totals.unknown + totals.failed
-  if (left > 0) throw new StoreError(code, `${plural(left, 'key')} could not be returned to that time (see above)`)
-  if (report.warning !== undefined) throw new StoreError('CONDITION_FAILED', report.warning)
+  const isUnconfirmed = dryRun && hasChanges && flags.dryRun !== true
+  const problems = [
+    ...(isUnconfirmed ? ['not done: check the plan, and give --yes'] : []),
+    ...(left > 0
+      ? [`${plural(left, 'key')} ${dryRun ? 'cannot' : 'could not'} be returned to that time (see above)`]
+      : []),
+    ...(loss === undefined ? [] : [showLoss(loss)]),
+  ]
+  if (problems.length > 0) throw new StoreError(isUnconfirmed ? 'CONDITION_FAILED' : code, problems.join('; '))
 }

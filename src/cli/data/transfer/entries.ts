@@ -9,7 +9,7 @@ import { type Dirent, lstatSync, type Stats } from 'node:fs'
 import { lstat, readdir, stat } from 'node:fs/promises'
 import { StoreError } from '../../../model/errors.ts'
 import type { ObjectEntry, Store } from '../../../sdk/api/types.ts'
-import type { RewindPoint } from '../../../sdk/rewind/types.ts'
+import type { RewindListOptions, RewindPoint } from '../../../sdk/rewind/types.ts'
 import { fileError } from '../local/files.ts'
 import { type Attributes, attributesOfFile } from '../local/attributes.ts'
 import { blocking } from '../local/blocking.ts'
@@ -163,13 +163,11 @@ export async function* listObjects(
   place: { readonly bucket: string; readonly prefix: string } | RewindPoint,
   filter: Filter,
   signal: AbortSignal,
+  onLoss?: RewindListOptions['onLoss'],
 ): AsyncGenerator<Entry, void, void> {
   const keys = new Ancestors()
   const { bucket, prefix } = place
-  const warnings: string[] = []
-  const onWarning = (warning: string): unknown => warnings.push(warning)
-  const listed =
-    'atMs' in place ? store.rewind.list(place, { signal, onWarning }) : store.list(bucket, { prefix, signal })
+  const listed = 'atMs' in place ? store.rewind.list(place, { signal, onLoss }) : store.list(bucket, { prefix, signal })
   for await (const object of listed) {
     const name = object.key.slice(prefix.length)
     if (!('size' in object)) {
@@ -186,7 +184,6 @@ export async function* listObjects(
       keys.add(object.key)
     } else yield { kind: 'excluded', name }
   }
-  for (const warning of warnings) yield { kind: 'failed', name: '', error: new StoreError('CONDITION_FAILED', warning) }
 }
 
 /** True for an object that the filter selects, also if it is a folder marker. */

@@ -60,14 +60,33 @@ export function afterMassDelete(record: MassDeleteRecord, burst: Burst, nowMs: n
   return { ...record, finding, habits: [habit, ...record.habits.filter((one) => one !== known)].slice(0, habitsMax) }
 }
 
-/** A revert of most of the objects ends the finding. It also shows that this was a mistake, and no habit. */
-export function afterRestores(record: MassDeleteRecord, restored: number): MassDeleteRecord {
+/** True while the finding has a notice. */
+export function isOpenAt({ isReverted, foundMs }: MassDelete, nowMs: number): boolean {
+  return !isReverted && Math.abs(nowMs - foundMs) < dayMs
+}
+
+export interface Restores {
+  readonly restored: number
+  /** The count at the previous call. */
+  readonly before?: number
+  /** Undo has given up some of the objects. */
+  readonly hasLoss?: boolean
+}
+
+/** A revert of most of the objects shows that this was a mistake, and no habit. Only a revert of all ends the finding. */
+export function afterRestores(
+  record: MassDeleteRecord,
+  { restored, before = 0, hasLoss = false }: Restores,
+): MassDeleteRecord {
   const { finding } = record
-  if (finding === undefined || finding.isReverted || 2 * restored <= sizeOf(finding.burst)) return record
+  if (finding === undefined || finding.isReverted) return record
+  const size = sizeOf(finding.burst)
+  const isReverted = restored >= size && !hasLoss
+  if (!isReverted && !(2 * before <= size && size < 2 * restored)) return record
   const actorId = actorIdOf(finding.burst.actor)
   const deletes = finding.burst.deleted > finding.burst.overwritten
   const habits = record.habits.filter((one) =>
     finding.hasOthers ? one.lastMs < finding.foundMs : one.actorId !== actorId || one.deletes !== deletes,
   )
-  return { ...record, bursts: [], habits, finding: { ...finding, isReverted: true } }
+  return { ...record, bursts: [], habits, finding: { ...finding, isReverted } }
 }

@@ -14,11 +14,14 @@ import { type BucketRecord, historyRecord, type ObjectRecord } from '../schema/r
 import { confirmedMs } from '../time/hold.ts'
 import { noHold, timeKey, timeRecord } from '../time/schema.ts'
 import type { Transaction } from '../view.ts'
+import { forgottenVersion, groupOf, groupsOfQueue, withGroups } from './forgotten.ts'
 import { clusterUndoOf, entryAt, expiryMs, type Horizon, latestHorizon, queueOf, undoOf } from './read.ts'
 import {
   clusterUndoRecord,
   type EntryRecord,
   entryRecord,
+  type ForgottenGroup,
+  forgottenRecord,
   type KeptRecord,
   keptRecord,
   offsetModulus,
@@ -57,6 +60,7 @@ function putQueue(tx: Transaction, bucket: number, queue: QueueRecord | undefine
   if (queue === undefined || (queue.removedMs !== 0 && queue.first === queue.end)) {
     tx.del(undoKeys.queue(bucket))
     tx.del(undoKeys.period(bucket))
+    if (tx.cluster().version >= forgottenVersion) tx.del(undoKeys.forgotten(bucket))
   } else tx.put(undoKeys.queue(bucket), queueRecord, queue)
   tx.effect({ kind: 'undoQueue', bucket, changedBytes })
 }
@@ -137,6 +141,14 @@ export function moveHorizon(tx: Transaction, bucket: number, horizon: Horizon): 
   if (queue !== undefined) putQueue(tx, bucket, { ...queue, ...latestHorizon(time, tx.nowMs, [queue, horizon]) })
 }
 
+/** What the queue of a bucket has forgotten so far. */
+export function forgottenOf(state: Pick<Transaction, 'get'>, bucket: number): readonly ForgottenGroup[] {
+  const stored = state.get(undoKeys.forgotten(bucket), forgottenRecord)
+  if (stored !== undefined) return stored.groups
+  const queue = queueOf(state, bucket)
+  return queue === undefined ? [] : groupsOfQueue(queue, entryAt(state, bucket, queue.first)?.offset ?? queue.endOffset)
+}
+
 /** Idempotent. It checks the expiry again, because the period may have grown since the leader read it. */
 export function forgetKept(tx: Transaction, { bucket, end, cause }: Extract<Command, { kind: 'forgetKept' }>): void {
   if (tx.cluster().deletesHeld) refuse('CONDITION_FAILED', 'deletes are held: undo keeps everything until they resume')
@@ -145,16 +157,21 @@ export function forgetKept(tx: Transaction, { bucket, end, cause }: Extract<Comm
   const { periodMs } = undoOf(tx, before.name, bucket)
   const time = tx.getOr(timeKey, timeRecord, noHold)
   const passed: Horizon[] = []
+  const earlier = tx.cluster().version >= forgottenVersion ? forgottenOf(tx, bucket) : undefined
+  const forgotten: ForgottenGroup[] = []
   let { first } = before
   for (; first < Math.min(end, before.end, before.first + undoBatchMax); first++) {
     const entry = entryAt(tx, bucket, first)
     // A recovery may have dropped it.
     if (entry === undefined) continue
     if (cause === 'period' && expiryMs(time, entry.removedMs, periodMs, tx.nowMs) > confirmedMs(tx)) break
-    if (entry.key !== '') dropKept(tx, bucket, entry)
+    const kept = entry.key === '' ? undefined : dropKept(tx, bucket, entry)
+    if (earlier !== undefined && kept?.isMarker === false) forgotten.push(groupOf(entry.key, kept, time, tx.nowMs))
     tx.del(undoKeys.entry(bucket, first))
     passed.push({ horizonMs: entry.removedMs, limitedBy: cause })
   }
+  if (earlier !== undefined && first > before.first)
+    tx.put(undoKeys.forgotten(bucket), forgottenRecord, { groups: withGroups(earlier, forgotten) })
   const horizon = latestHorizon(time, tx.nowMs, [before, ...passed])
   const oldestMs = entryAt(tx, bucket, first)?.removedMs ?? 0
   putQueue(tx, bucket, { ...(queueOf(tx, bucket) ?? before), first, oldestMs, ...horizon })

@@ -1,5 +1,5 @@
 /**
- * The records and commands of undo. All exist from cluster version 6.
+ * The records and commands of undo. They exist from cluster version 6, and `~f` from 7.
  *
  * | key | value |
  * | --- | --- |
@@ -7,6 +7,7 @@
  * | `~b`, bucket u32 | the bounds and totals of its queue |
  * | `~q`, bucket u32, position u64 | one entry of the queue, in the order of removal |
  * | `~r`, bucket u32, key, NUL, inverted sequence u64 | a kept version |
+ * | `~f`, bucket u32 | a summary of the versions that its queue has forgotten |
  * | `~g` | what holds for all buckets |
  *
  * `~r` sorts after the live versions, so a removal never moves a version behind the cursor of a key rotation.
@@ -31,6 +32,7 @@ export const undoKeys = {
   cluster: utf8('~g'),
   period: (bucket: number): Uint8Array => ofBucket('2u', bucket),
   queue: (bucket: number): Uint8Array => ofBucket('~b', bucket),
+  forgotten: (bucket: number): Uint8Array => ofBucket('~f', bucket),
   entry: (bucket: number, position: number): Uint8Array => {
     const key = ofBucket('~q', bucket, 8)
     putU64(key, 6, position)
@@ -93,6 +95,24 @@ export const keptRecord = struct({
   object: objectRecord,
 })
 export type KeptRecord = TypeOf<typeof keptRecord>
+
+/** Both ends are included. */
+const range = struct({ fromMs: uint, toMs: uint })
+
+const forgottenGroup = struct({
+  versions: uint,
+  bytes: uint,
+  written: range,
+  /** When they stopped being current. */
+  replaced: range,
+  removed: range,
+  /** A hash for each level of the folder that all their keys share. */
+  path: list(uint),
+})
+export type ForgottenGroup = TypeOf<typeof forgottenGroup>
+
+/** In the order of removal. */
+export const forgottenRecord = struct({ groups: list(forgottenGroup) })
 
 export const clusterUndoRecord = struct({
   /** The time of the archive's point that the cluster was restored from. A point has no kept versions. */

@@ -12,21 +12,24 @@ import {
   remainingMax,
   withBurst,
 } from '../../../core/meta/mass-delete/judge.ts'
-import { describeMassDelete, massDeleteNotices } from '../../../core/meta/mass-delete/notices.ts'
+import { describeMassDelete, type GivenUp, massDeleteNotices } from '../../../core/meta/mass-delete/notices.ts'
 import {
   type Actor,
   type Burst,
   type Displaced,
+  type MassDelete,
   massDeleteKeys,
   type MassDeleteRecord,
   massDeleteRecord,
 } from '../../../core/meta/mass-delete/schema.ts'
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
 import type { Effect, Reply } from '../../../core/meta/schema/commands.ts'
-import { takesDefault } from '../../../core/meta/undo/read.ts'
+import { queueOf, takesDefault } from '../../../core/meta/undo/read.ts'
+import type { ArchiveStatus } from '../../../model/archive/status.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import { onCluster, type Rights } from '../../access/rights.ts'
 import { type LeaderContext, Worker } from '../../control/runtime/leader-context.ts'
+import { lossOf } from '../../undo/loss.ts'
 
 const tracksMax = 4096
 /** A smaller burst is neither judged nor stored. */
@@ -60,7 +63,7 @@ export class MassDeleteWatch {
   /** The stored records, oldest first. */
   readonly #records = new Map<string, MassDeleteRecord>()
   /** The objects that reverts have restored in each bucket with a finding. */
-  readonly #restored = new Map<string, number>()
+  readonly #restored = new Map<string, { restored: number; before: number }>()
   #isLoaded = false
 
   constructor(context: LeaderContext) {
@@ -104,20 +107,35 @@ export class MassDeleteWatch {
 
   restored(bucket: string): void {
     if (this.#records.get(bucket)?.finding?.isReverted !== false) return
-    this.#restored.set(bucket, (this.#restored.get(bucket) ?? 0) + 1)
+    const counts = this.#restored.get(bucket) ?? { restored: 0, before: 0 }
+    counts.restored++
+    this.#restored.set(bucket, counts)
     this.#worker.kick()
   }
 
   /** Without `rights`, the reader may see everything. */
-  notices(rights: Rights | undefined): HealthFinding[] {
+  notices(rights: Rights | undefined, archives: readonly ArchiveStatus[]): HealthFinding[] {
     return massDeleteNotices(this.#records, {
       nowMs: this.#wallMs(),
       numberOf: this.#numberOf,
+      givenUp: this.#givenUp,
+      archiveOf: (bucket) =>
+        archives.find(({ point, settings }) => point !== null && !settings.excluded.includes(bucket))?.name,
       seesNames: (bucket) => !rights || (rights.allows(onCluster('holdfast:ReadAccess')) && rights.seesBucket(bucket)),
     })
   }
 
   readonly #numberOf = (bucket: string): number | undefined => this.#context.points.bucket(bucket)?.number
+
+  readonly #givenUp = (name: string, { burst, startMs }: MassDelete): GivenUp | undefined => {
+    const { points } = this.#context
+    const number = burst.bucketNumber
+    const loss = lossOf(points, { name, number }, { atMs: startMs - 1, prefix: '', exact: false }, this.#wallMs())
+    if (loss === undefined) return undefined
+    const hasVersions = this.#numberOf(name) === number && points.bucketSettings(name).versioning !== undefined
+    const keeps = (queueOf(points.records, number)?.objects ?? 0) > 0
+    return { loss, keepsAny: hasVersions || (keeps && loss.atLeast < sizeOf(burst)) }
+  }
 
   #wallMs(): number {
     return Math.floor(this.#context.env.clock.wallMs())
@@ -172,7 +190,10 @@ export class MassDeleteWatch {
     track.savedMs = nowMs
     if (after.finding === undefined || after.finding.foundMs === before.finding?.foundMs) return
     this.#restored.delete(bucket)
-    this.#context.log.warn('mass delete', { summary: describeMassDelete(bucket, after.finding, this.#numberOf) })
+    // The log keeps the command for the plan, which itself reports a loss.
+    const facts = { numberOf: this.#numberOf, givenUp: () => undefined, archiveOf: () => undefined }
+    const { cause, next } = describeMassDelete(bucket, after.finding, facts)
+    this.#context.log.warn('mass delete', { summary: `${cause}: ${next}` })
   }
 
   async #hasHitMost(track: Track, burst: Burst): Promise<boolean> {
@@ -196,12 +217,15 @@ export class MassDeleteWatch {
   }
 
   async #endReverted(): Promise<void> {
-    for (const [bucket, count] of this.#restored) {
+    for (const [bucket, counts] of this.#restored) {
       const before = this.#records.get(bucket) ?? noMassDeletes
-      const after = afterRestores(before, count)
+      if (before.finding === undefined || counts.restored === counts.before) continue
+      const hasLoss = (this.#givenUp(bucket, before.finding)?.loss.atLeast ?? 0) > 0
+      const after = afterRestores(before, { ...counts, hasLoss })
+      counts.before = counts.restored
       if (after === before) continue
       await this.#save(bucket, after)
-      this.#restored.delete(bucket)
+      if (after.finding?.isReverted === true) this.#restored.delete(bucket)
       for (const [id, track] of this.#tracks) if (track.bucket === bucket) this.#dropTrack(id, track)
     }
   }

@@ -1,5 +1,6 @@
 /** Collects the status and the metrics of all controllers of a term. */
 
+import { undoVersion } from '../../../model/objects/undo.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { JobControl, JobsStatus } from '../../jobs/control.ts'
@@ -8,7 +9,8 @@ import { latestIncidents } from '../incidents/list.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { awaitedChunks } from '../refill/status.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
-import { undoStatus } from '../undo/reach.ts'
+import { bucketReaches, undoStatus } from '../undo/reach.ts'
+import { undoShortfall } from '../undo/shortfall.ts'
 import type { Undo } from '../undo/undo.ts'
 import { type ControlStatus, controlStatus, type StatusSources } from './cluster-status.ts'
 import { clusterSamples, repairSamples, type Totals } from './metrics.ts'
@@ -28,11 +30,20 @@ interface Controllers extends Omit<StatusSources, keyof Own | 'idleUploads'> {
   readonly undo: Undo
 }
 
+async function withUndo(
+  { context, undo }: Controllers,
+  status: ControlStatus,
+): Promise<Pick<LeaderStatus, 'undo' | 'notices'>> {
+  const buckets = await bucketReaches(context, undo.queues)
+  const notices = [...(status.notices ?? []), ...(await undoShortfall(context, undo, buckets))]
+  return { undo: undoStatus(context, buckets), notices }
+}
+
 export async function termStatus(term: Controllers, own: Own): Promise<LeaderStatus> {
   const { context, lifecycle } = term
   const status = await controlStatus(context, { ...term, ...own, idleUploads: lifecycle.idleUploads })
   const jobs = await term.jobs.status()
-  const undo = await undoStatus(context, term.undo.queues)
+  const undo = context.version < undoVersion ? {} : await withUndo(term, status)
   return { ...status, ...undo, jobs, incidents: await latestIncidents(context), service: own.traffic.status() }
 }
 

@@ -1,4 +1,4 @@
-/** Forgets the kept versions whose period is over, and the oldest ones if the metadata has too many (undo rule 4). */
+/** Forgets the kept versions whose period is over, and more if the metadata has too many (undo rule 4). */
 
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
 import { keys } from '../../../core/meta/schema/keys.ts'
@@ -6,9 +6,10 @@ import { appliedRecord } from '../../../core/meta/schema/records.ts'
 import { dayMs } from '../../../core/meta/undo/queue.ts'
 import { clusterUndoOf, expiryMs, settingOf } from '../../../core/meta/undo/read.ts'
 import { noPeriod, periodRecord, undoBatchMax, undoKeys } from '../../../core/meta/undo/schema.ts'
-import { excessRecords, recordsMin } from '../../../core/space/undo-records.ts'
+import { excessRecords, recordsMin, spareRecords } from '../../../core/space/undo-records.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { readByBucket, type UndoQueues } from './queues.ts'
+import { RecordLimit } from './record-limit.ts'
 
 /** Versions that expire within this time share an entry of the log. */
 const passMs = 10_000
@@ -18,6 +19,7 @@ export class UndoExpiry {
   readonly #context: LeaderContext
   readonly #queues: UndoQueues
   readonly #isMetaShort: () => boolean
+  readonly #limit: RecordLimit
   readonly #worker: Worker
   readonly #alarm: Alarm
 
@@ -25,6 +27,7 @@ export class UndoExpiry {
     this.#context = context
     this.#queues = queues
     this.#isMetaShort = isMetaShort
+    this.#limit = new RecordLimit(context, queues, () => this.#worker.progressed())
     this.#worker = new Worker(context, 'expire kept versions', async () => {
       await this.#expire()
       await this.#limitBuckets()
@@ -68,16 +71,15 @@ export class UndoExpiry {
   }
 
   async #limitBuckets(): Promise<void> {
-    const removed = [...(await this.#queues.read())].filter(([, { removedMs }]) => removedMs !== 0)
-    removed.sort(([, a], [, b]) => b.removedMs - a.removedMs)
-    for (const [bucket] of removed.slice(bucketsMax)) await this.#forgetAll(bucket, 'metadata')
+    for (const bucket of await this.#limit.surplusBuckets(bucketsMax)) await this.#forgetAll(bucket, 'metadata')
   }
 
   async #limitRecords(): Promise<void> {
     const context = this.#context
     const queues = [...(await this.#queues.read()).values()].filter(({ first, end }) => first < end)
     const kept = queues.reduce((sum, { first, end }) => sum + end - first, 0)
-    if (kept <= recordsMin) return
+    const spare = context.config.undoSpareRecords ?? spareRecords
+    if (kept <= Math.min(recordsMin, spare)) return
     // Puts and other programs can also end the room for them.
     this.schedule()
     const { records } = context.points
@@ -85,10 +87,7 @@ export class UndoExpiry {
     const peaks = clusterUndoOf(records).peaks.filter(({ day }) => day >= Math.floor(oldestMs / dayMs))
     const live = records.get(keys.applied(), appliedRecord)?.objects ?? 0
     const peak = Math.max(live, ...peaks.map(({ objects }) => objects))
-    const excess = excessRecords({ kept, live, peak, isMetaShort: this.#isMetaShort() })
-    for (let left = excess; left > 0; left -= undoBatchMax) {
-      this.#worker.progressed()
-      if (!(await this.#queues.forget(await this.#queues.oldest(Math.min(left, undoBatchMax)), 'metadata'))) return
-    }
+    const excess = excessRecords({ kept, live, peak, isMetaShort: this.#isMetaShort() }, spare)
+    if (excess > 0 && !context.deletesHeld) await this.#limit.forget(excess, spare)
   }
 }

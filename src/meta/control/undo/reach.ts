@@ -12,7 +12,6 @@ import {
 } from '../../../core/meta/undo/read.ts'
 import { noPeriod, periodRecord, type QueueRecord, undoKeys } from '../../../core/meta/undo/schema.ts'
 import { volumesBucket } from '../../../model/names.ts'
-import { undoVersion } from '../../../model/objects/undo.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { MetaPoints } from '../../state/queries.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
@@ -62,13 +61,11 @@ export async function bucketReaches(context: LeaderContext, all: UndoQueues, wan
     .sort((a, b) => (a.name === b.name ? a.number - b.number : a.name < b.name ? -1 : 1))
 }
 
-export async function undoStatus(
+export function undoStatus(
   context: LeaderContext,
-  queues: UndoQueues,
-): Promise<{ undo?: holdfast.v1.UndoStatus.$Properties }> {
-  if (context.version < undoVersion) return {}
+  buckets: readonly BucketReach[],
+): holdfast.v1.UndoStatus.$Properties {
   const { points } = context
-  const buckets = await bucketReaches(context, queues)
   const existing = buckets.filter(({ name, removedMs }) => removedMs === 0 && takesDefault(name))
   const on = existing.filter(({ periodMs }) => periodMs > 0)
   const nowMs = reportTimeMs(context)
@@ -76,7 +73,7 @@ export async function undoStatus(
   const horizons = on.length > 0 || setting.periodMs === 0 ? on : [horizonsAt(points, nowMs)(setting)]
   const sum = (field: 'objects' | 'bytes'): number =>
     buckets.reduce((total, bucket) => Math.min(total + bucket[field], Number.MAX_SAFE_INTEGER), 0)
-  const undo = {
+  return {
     defaultPeriodMs: setting.periodMs,
     bucketsOn: on.length,
     bucketsOff: existing.length - on.length,
@@ -84,5 +81,4 @@ export async function undoStatus(
     bytes: sum('bytes'),
     ...latestHorizon(points.time(), nowMs, horizons.length === 0 ? [] : [...horizons, clusterUndoOf(points.records)]),
   }
-  return { undo }
 }

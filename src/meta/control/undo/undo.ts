@@ -18,6 +18,7 @@ export class Undo {
   readonly queues: UndoQueues
   readonly expiry: UndoExpiry
   readonly space: UndoSpace
+  readonly isMetaShort: () => boolean
   readonly #bytes: KeptBytes
   readonly #garbage: Garbage
 
@@ -25,7 +26,8 @@ export class Undo {
     const queues = (this.queues = new UndoQueues(context))
     const bytes = (this.#bytes = new KeptBytes(context, topology, queues))
     this.#garbage = garbage
-    this.expiry = new UndoExpiry(context, queues, () => space.warnings.isMetaShort())
+    this.isMetaShort = () => space.warnings.isMetaShort()
+    this.expiry = new UndoExpiry(context, queues, this.isMetaShort)
     this.space = new UndoSpace(context, { topology, trash: garbage.manifests, queues, bytes })
     garbage.usage.surveyUndo = () => bytes.refresh().then(() => topology.disks.values())
   }

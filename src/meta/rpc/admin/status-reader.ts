@@ -38,7 +38,10 @@ export class StatusReader {
       throw new StoreError('IO', `meta ${id} cannot append to its log, because ${logFaults[fault ?? 'failing']}`)
     }
     const status = composeStatus(this.#sources, this.#last.control)
-    const notices = [...leader.massDeletes.notices(rights), ...(status.notices ?? [])]
+    const notices = [
+      ...leader.massDeletes.notices(rights, this.#last.control.jobs?.archives ?? []),
+      ...(status.notices ?? []),
+    ]
     return { ...status, notices, ...this.#last.totals }
   }
 

@@ -22,6 +22,7 @@ import { queueOf, undoOf } from '../../../core/meta/undo/read.ts'
 import { isKeptId, undoVersion } from '../../../model/objects/undo.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import { horizonsAt } from '../../control/undo/reach.ts'
+import { lossOf } from '../../undo/loss.ts'
 import { watchWrite } from '../../alerts/mass-delete/calls.ts'
 
 /** `newestImage` opens a snapshot that includes everything acknowledged before the call. */
@@ -40,7 +41,7 @@ export function createObjectCalls(
         const page = await versionPage(image.queries, request, caller)
         const { index, timeMs: committedMs } = machine.applied()
         const timeMs = Math.max(committedMs, Math.floor(env.clock.wallMs()))
-        return { ...page, index, timeMs, ...(withKept && { horizonMs: horizonOf(machine.points, request, timeMs) }) }
+        return { ...page, index, timeMs, ...(withKept && reachOf(machine.points, request, timeMs)) }
       } catch (error) {
         // This node may have stepped down and installed a snapshot, which closes this one.
         requireLeader(deps)
@@ -79,13 +80,21 @@ export function createObjectCalls(
 }
 
 /** Throws NOT_FOUND unless the number is that of a bucket with the name, because rights are checked by the name. */
-function horizonOf(points: MetaPoints, { bucket, withKeptOf }: holdfast.v1.ListVersionsRequest, nowMs: number): number {
+function reachOf(
+  points: MetaPoints,
+  { bucket, prefix, withKeptOf, lossQuery }: holdfast.v1.ListVersionsRequest,
+  nowMs: number,
+): Pick<holdfast.v1.ListVersionsReply.$Properties, 'horizonMs' | 'loss'> {
   const queue = queueOf(points.records, withKeptOf)
   if (queue?.name !== bucket && points.bucket(bucket)?.number !== withKeptOf) {
     const message = `undo keeps nothing of this bucket ${quote(bucket)}: see "holdfast bucket undo"`
     throw new StoreError('NOT_FOUND', message, { details: { reason: 'no-bucket' } })
   }
-  return horizonsAt(points, nowMs)(undoOf(points.records, bucket, withKeptOf), queue).horizonMs
+  const { horizonMs } = horizonsAt(points, nowMs)(undoOf(points.records, bucket, withKeptOf), queue)
+  if (!lossQuery) return { horizonMs }
+  const selection = { atMs: safeCounter(lossQuery.atMs, 'at_ms'), prefix, exact: lossQuery.exact }
+  const loss = lossOf(points, { name: bucket, number: withKeptOf }, selection, nowMs)
+  return { horizonMs, loss: loss ? { ...loss, atMost: loss.atMost ?? 0, isUncounted: loss.atMost === null } : {} }
 }
 
 async function versionPage(

@@ -6,7 +6,7 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -101,6 +101,22 @@ describe('long: installing outside the checkout', () => {
     return join(directory, name)
   }
 
+  /** Installs the package that was packed last, globally and in a project. */
+  async function expectWorkingPackage(name: string): Promise<void> {
+    const tarball = join(directory, `holdfast-${packageVersion()}.tgz`)
+
+    const prefix = join(directory, `global-${name}`)
+    await run(directory, 'npm', 'install', '--global', '--prefix', prefix, '--ignore-scripts', tarball)
+    const project = await newProject(`from-${name}`)
+    await run(project, 'npm', 'install', '--ignore-scripts', tarball)
+    await expectWorking(join(prefix, 'bin/holdfast'), project, async () => await expectTypedSdk(project))
+
+    const files = await readdir(join(project, 'node_modules/holdfast'), { recursive: true })
+    expect(files).to.include.members(['docs/operating/install.md', 'deploy/systemd/holdfast-meta.service'])
+    const unwanted = /^(dist\/)?(test|tools|bench|src\/sim)\b|\.test\.|removed\.js|tsbuildinfo/
+    expect(files.filter((path) => !path.startsWith('node_modules') && unwanted.test(path))).to.deep.equal([])
+  }
+
   // A repository of the working tree, so that uncommitted changes are tested and the checkout's history does not matter.
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'holdfast-install-'))
@@ -123,18 +139,7 @@ describe('long: installing outside the checkout', () => {
     await writeFile(join(fresh, 'dist/src/main/removed.js'), '')
     await run(fresh, 'npm', 'pack', '--pack-destination', directory)
     await rm(fresh, { recursive: true })
-    const tarball = join(directory, `holdfast-${packageVersion()}.tgz`)
-
-    const prefix = join(directory, 'global')
-    await run(directory, 'npm', 'install', '--global', '--prefix', prefix, '--ignore-scripts', tarball)
-    const project = await newProject('from-tarball')
-    await run(project, 'npm', 'install', '--ignore-scripts', tarball)
-    await expectWorking(join(prefix, 'bin/holdfast'), project, async () => await expectTypedSdk(project))
-
-    const files = await readdir(join(project, 'node_modules/holdfast'), { recursive: true })
-    expect(files).to.include.members(['docs/operating/install.md', 'deploy/systemd/holdfast-meta.service'])
-    const unwanted = /^(dist\/)?(test|tools|bench|src\/sim)\b|\.test\.|removed\.js|tsbuildinfo/
-    expect(files.filter((path) => !path.startsWith('node_modules') && unwanted.test(path))).to.deep.equal([])
+    await expectWorkingPackage('fresh')
   })
 
   it('npm install from git gives a working command, console and SDK', async () => {
@@ -159,5 +164,18 @@ describe('long: installing outside the checkout', () => {
     expect(await readdir(fresh))
       .to.include('node_modules')
       .and.not.include('dist')
+  })
+
+  it('npm pack of this build gives a package that works globally and in a project', async () => {
+    const built = await clone('built')
+    // Other tests replace the caches of the bundle meanwhile.
+    await cp('dist', join(built, 'dist'), { recursive: true, filter: (path) => !/^dist\/bundle\/.*\.cache/.test(path) })
+    // npm 10 runs `prepare`, which builds, even with --ignore-scripts.
+    const manifest = JSON.parse(await readFile('package.json', 'utf8')) as { scripts: Record<string, string> }
+    delete manifest.scripts['prepare']
+    await writeFile(join(built, 'package.json'), JSON.stringify(manifest))
+    await run(built, 'npm', 'pack', '--pack-destination', directory)
+    await rm(built, { recursive: true })
+    await expectWorkingPackage('built')
   })
 })

@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import { expect } from 'chai'
+import { casesOfForm } from '../support/form.ts'
 
 const script = resolve(import.meta.dirname, '../../bench/run.js')
 
@@ -48,7 +49,7 @@ describe('npm run bench', () => {
     'recovery --drills lose-sight': '--drills "lose-sight" is unknown: use corrupt-replicas, kill-storage-node',
     'repair-scale --loss zones': '--loss "zones" is unknown: use node, five, zone',
   }
-  for (const [line, said] of Object.entries(typos)) {
+  for (const [line, said] of casesOfForm(Object.entries(typos), 5)) {
     it(`refuses ${line} before anything starts`, () => {
       const { status, stderr } = bench(...line.split(' '))
       expect(stderr).to.include(said)

@@ -5,6 +5,7 @@ import { RefillMemory } from '../../../src/archive/refill/refill.ts'
 import type { Command } from '../../../src/core/meta/schema/commands.ts'
 import { lostAdvice } from '../../../src/model/lost.ts'
 import { failureOf, type Rig, simulated } from './rig.ts'
+import { byForm } from '../../support/form.ts'
 
 /** Stops the node with the only replica until the leader stops waiting for it. Resolves to its index. */
 async function loseNode(rig: Rig): Promise<number> {
@@ -133,7 +134,7 @@ describe('archive: refill of lost chunks', () => {
       await rig.expectWhole()
     }))
 
-  for (let seed = 1; seed <= 2; seed++) {
+  for (let seed = 1; seed <= byForm(1, 2); seed++) {
     it(`survives an election and a storage restart around the commit, seed ${seed}`, () =>
       simulated({ nodes: 3, metas: 3, seed }, async (rig) => {
         await rig.destroy(await rig.fill([100, 30_000, 70_000]))

@@ -9,6 +9,7 @@ import { changingCalls, readingCalls, serverCalls } from './calls.ts'
 import { firstReplies } from '../../support/clients/lost-replies.ts'
 import { scripts } from './scripts/all.ts'
 import { runScript } from './terminal.ts'
+import { casesOfForm } from '../../support/form.ts'
 
 describe('commands whose replies are lost', () => {
   const lost = new Set<string>()
@@ -17,10 +18,10 @@ describe('commands whose replies are lost', () => {
   const selects = (call: string): boolean =>
     changingCalls.includes(call) && !(call.endsWith('Session') && lost.has(call))
 
-  for (const script of scripts) {
+  for (const [index, script] of scripts.entries()) {
     it(`give the same results: ${script.name}`, async () => {
       const expected = await runScript(script, () => () => undefined)
-      for (const loss of ['the connection breaks', 'the leader changes'] as const) {
+      for (const loss of casesOfForm(['the connection breaks', 'the leader changes'] as const, 1, index)) {
         expect(await runScript(script, () => firstReplies(loss, selects, lost)), loss).to.equal(expected)
       }
     })

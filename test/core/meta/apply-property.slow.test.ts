@@ -9,6 +9,7 @@ import { type ChunkRecord, pageRecord } from '../../../src/core/meta/schema/reco
 import { checkInvariants, chunksOf } from './invariants.ts'
 import { type Body, type Step, step, Walker } from './walker.ts'
 import { id, World } from './world.ts'
+import { byForm } from '../../support/form.ts'
 
 /** The whole state in the order of its keys. */
 function sortedRows(rows: ReadonlyMap<string, Uint8Array>): [string, Uint8Array][] {
@@ -178,7 +179,7 @@ describe('the metadata state machine', () => {
           }
         },
       ),
-      { numRuns: 50 },
+      { numRuns: byForm(15, 50) },
     )
   })
 
@@ -203,7 +204,7 @@ describe('the metadata state machine', () => {
           expect(sortedRows(grouped.map)).to.deep.equal(sortedRows(alone.map))
         },
       ),
-      { numRuns: 15 },
+      { numRuns: byForm(5, 15) },
     )
   })
 })

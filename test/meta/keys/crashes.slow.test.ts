@@ -5,6 +5,7 @@ import { decode } from '../../../src/base/schema.ts'
 import { rewrapKey, rewrapRecord } from '../../../src/core/meta/keys/schema.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
 import { checkOf, newKey, oldKey, onRing, type RingCluster } from './kit.ts'
+import { casesOfForm } from '../../support/form.ts'
 
 function cursorOf(cluster: RingCluster): number {
   const value = cluster.peek(rewrapKey)
@@ -47,7 +48,9 @@ async function crashAt(cluster: RingCluster, isReached: () => boolean, seed: num
 describe('a rotation of the master key with crashes', () => {
   const seeds = Number(process.env['RING_SEEDS'] ?? 3)
   for (const [index, [step, isReached]] of Object.entries(steps).entries()) {
-    for (let seed = index * 3000; seed < index * 3000 + seeds; seed++) {
+    // The seed chooses the victims, so the steps of the short form take turns.
+    const all = Array.from({ length: seeds }, (_, i) => index * 3000 + i)
+    for (const seed of casesOfForm(all, 1, index)) {
       it(
         `loses nothing when ${step}, seed ${seed} (identity rule 10)`,
         onRing((cluster) => crashAt(cluster, () => isReached(cluster), seed)),

@@ -4,6 +4,7 @@ import { expect } from 'chai'
 import type { Fault } from '../../../src/sim/s3/store.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
 import { type Copy, onCopy, settleMs } from './copy.ts'
+import { byForm } from '../../support/form.ts'
 
 const firstSeed = Number(process.env['HOLDFAST_SEED'] ?? 1)
 const keys = ['a', 'b', 'c/d', 'e f+', 'g', 'ü']
@@ -46,7 +47,7 @@ async function expectEqual({ store, bucket }: Copy): Promise<void> {
 }
 
 describe('a simulated rule to an S3 store', () => {
-  for (let seed = firstSeed; seed < firstSeed + 12; seed++) {
+  for (let seed = firstSeed; seed < firstSeed + byForm(3, 12); seed++) {
     it(
       `converges, and never deletes by version id (seed ${seed})`,
       onCopy(async (copy) => {

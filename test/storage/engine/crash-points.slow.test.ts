@@ -3,10 +3,11 @@
 import { expect } from 'chai'
 import { crashEverywhere } from '../../support/disk/crash-driver.ts'
 import { procedures } from '../../support/disk/crash-procedures.ts'
+import { byForm } from '../../support/form.ts'
 
 const depth = {
   seed: 2,
-  pointsMax: 12,
+  pointsMax: byForm(6, 12),
   exhaustiveMax: 1,
   each: false,
   samples: 2,

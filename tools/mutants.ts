@@ -9,7 +9,7 @@
  * - `--tested`: assumes that the test files pass on this build, as in `npm run test:full`.
  * - `--find`: repeats every search and rewrites mutants.json.
  * - `--only TEXT`: selects the mutants with TEXT in their name. May be repeated.
- * - `--shard K/N`: selects every Nth mutant, starting at the Kth. `--workers N` runs N mutants at a time.
+ * - `--shard K/N`: selects the Kth of N shards. `--workers N` runs N mutants at a time.
  */
 
 import { spawn } from 'node:child_process'
@@ -18,7 +18,8 @@ import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { mutants } from './mutants/list.ts'
 import { type Mutant, mutate } from './mutants/mutant.ts'
-import { parseSlice, shardOf } from './suite/slices.ts'
+import { isInShard } from './suite/select/mutants.ts'
+import { parseSlice } from './suite/slices.ts'
 import { v8Flags } from './suite/v8-flags.ts'
 
 const build = resolve(import.meta.dirname, '..')
@@ -263,7 +264,8 @@ function parseFlags(): Flags {
   if (unknown !== undefined) throw new Error(`no mutant has ${JSON.stringify(unknown)} in its name`)
   if (!/^[1-9]\d?$/.test(workers)) throw new Error(`--workers ${JSON.stringify(workers)} is not a number from 1 to 99`)
   const named = mutants.filter(({ name }) => only.some((text) => name.includes(text)))
-  return { find, workers: Number(workers), chosen: shardOf(named, parseSlice(shard)) }
+  const slice = parseSlice(shard)
+  return { find, workers: Number(workers), chosen: named.filter((one) => isInShard(one, slice)) }
 }
 
 async function main(): Promise<number> {

@@ -1,41 +1,58 @@
 /** Runs a stage of the test suite on the current build. It goes on after a failure and ends with a summary. */
 
 import '../src/main/launch/node-version.ts'
-import { randomInt } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Costs, costsPath, readCosts, recordCosts } from './suite/costs.ts'
 import { type Inputs, isIn, type Part } from './suite/part.ts'
-import { findTestFiles, leftOutLines, stages } from './suite/parts.ts'
-import { resultLine, summary } from './suite/report.ts'
+import { findTestFiles, stages } from './suite/parts.ts'
+import { type Checkout, currentCheckout } from './suite/record/git.ts'
+import {
+  appendPass,
+  committedPassesPath,
+  loadsOf,
+  localPassesPath,
+  type Passes,
+  passOf,
+  readPasses,
+  withMeasured,
+} from './suite/record/passes.ts'
+import { leftLines, listLine, resultLine, summary } from './suite/report.ts'
 import { type Result, runPart } from './suite/run-part.ts'
-import { schedule } from './suite/schedule.ts'
-import { searchParts } from './suite/search.ts'
-import { changedPaths, partsForChange } from './suite/since.ts'
+import { inOrder, type Plan, schedule } from './suite/schedule.ts'
+import { searchMinutes, select, stageNames } from './suite/select/stage.ts'
 import { parseSlice, partsOfSlice } from './suite/slices.ts'
 
-const searchMinutes = 30
+/** The exit code of the stage release if nothing failed, but parts are left. tools/release.sh reads it. */
+const unfinishedCode = 3
 
 const usage = `usage: node dist/tools/run-tests.js STAGE [PART...] [options]
-  STAGE            ${Object.keys(stages).join(', ')}, search
+  STAGE            ${stageNames.join(', ')}
   PART             only this part, or the parts in this folder: long/drills/drills, mutants, swarm
-  --list           print the parts and their recorded times, and run nothing
+  --list           print the parts with their times and last passes, and run nothing
   --slice K/N      only slice K of N
   --since REV      long: only the tests and simulations for what changed since this commit
-  --minutes N      search: its length, by the recorded times (default: ${searchMinutes})
-  --seed N         search: repeat an earlier search
-  --grep PATTERN   only the mocha tests whose title matches
+  --minutes N      long stages, platform, release: start no part that would end later
+                   search: its length, by the recorded times (default: ${searchMinutes})
+  --seed N         search, --since: repeat the seeds of an earlier run
+  --grep PATTERN   only the mocha tests whose title matches; records no pass
+  --passes FILE    append each pass to this file (default: ${localPassesPath})
   --record         write the times of what passed to ${costsPath}
   --record-in FILE the same for the copy of that file in another checkout`
 
 interface Run {
   readonly inputs: Inputs
   readonly parts: readonly Part[]
+  readonly plan: Plan
+  readonly passes: Passes
   /** Printed before the totals. */
   readonly notes: readonly string[]
   readonly list: boolean
+  readonly isRelease: boolean
+  /** The file that gets each pass. */
+  readonly passesPath: string | undefined
   /** The file that gets the measured times. */
   readonly recordIn: string | undefined
 }
@@ -58,20 +75,11 @@ function wholeNumber(flag: string, text: string | undefined, max: number): numbe
   throw new Error(`--${flag} ${JSON.stringify(text)} is not a whole number from 1 to ${max}`)
 }
 
-type Selection = Pick<Run, 'parts' | 'notes'>
-
-function select(inputs: Inputs, stage: string, flags: { since?: string; minutes?: string; seed?: string }): Selection {
-  if (flags.since !== undefined && stage !== 'long') throw new Error('--since needs the stage long')
-  if (stage === 'search') {
-    const minutes = wholeNumber('minutes', flags.minutes, 10_000) ?? searchMinutes
-    const seed = wholeNumber('seed', flags.seed, 2 ** 31) ?? randomInt(1, 2 ** 31)
-    const notes = [`this search: npm run test:search -- --minutes ${minutes} --seed ${seed}`]
-    return { parts: searchParts(inputs, minutes, seed), notes }
-  }
-  if (!Object.hasOwn(stages, stage)) throw new Error(`${JSON.stringify(stage)} is not a stage`)
-  if ((flags.minutes ?? flags.seed) !== undefined) throw new Error('--minutes and --seed need the stage search')
-  if (flags.since !== undefined) return { parts: partsForChange(inputs, changedPaths(flags.since)), notes: [] }
-  return { parts: stages[stage as keyof typeof stages](inputs), notes: stage === 'test' ? leftOutLines(inputs) : [] }
+/** Every machine must compute the same slices, so neither local passes nor the order of the parts count. */
+function sliceOf(parts: readonly Part[], costs: Costs, text: string): readonly Part[] {
+  const byName = parts.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+  const chosen = partsOfSlice(byName, withMeasured(costs, readPasses(committedPassesPath)), parseSlice(text))
+  return parts.filter((part) => chosen.includes(part))
 }
 
 /** Throws when the command line is wrong. */
@@ -85,6 +93,7 @@ function parseCommandLine(): Run {
       minutes: { type: 'string' },
       seed: { type: 'string' },
       grep: { type: 'string', short: 'g' },
+      passes: { type: 'string', default: localPassesPath },
       record: { type: 'boolean', default: false },
       'record-in': { type: 'string' },
     },
@@ -99,9 +108,35 @@ function parseCommandLine(): Run {
   }
   // With names, `test:long` also finds the parts of `test:platform` and `test:search`.
   const isByName = stage === 'long' && names.length > 0 && values.since === undefined
-  const { parts, notes } = select(inputs, isByName ? 'long:all' : stage, values)
-  const sliced = values.slice === undefined ? parts : partsOfSlice(parts, inputs.costs, parseSlice(values.slice))
-  return { inputs, parts: partsNamed(sliced, names), notes, list: values.list, recordIn }
+  const { parts, notes, passes, share, ...order } = select(inputs, isByName ? 'long:all' : stage, {
+    since: values.since,
+    minutes: wholeNumber('minutes', values.minutes, 10_000),
+    seed: wholeNumber('seed', values.seed, 2 ** 31),
+    passesPath: values.passes,
+  })
+  const sharing = { loads: loadsOf(inputs.costs, passes), share }
+  return {
+    inputs,
+    parts: partsNamed(values.slice === undefined ? parts : sliceOf(parts, inputs.costs, values.slice), names),
+    plan: { costs: withMeasured(inputs.costs, passes), cores: availableParallelism(), sharing, ...order },
+    passes,
+    notes,
+    list: values.list,
+    isRelease: stage === 'release',
+    passesPath: values.grep === undefined ? values.passes : undefined,
+    recordIn,
+  }
+}
+
+/** A record that cannot be written fails no test. */
+function recordPass(result: Result, checkout: Checkout | undefined, path: string | undefined): void {
+  const pass = checkout && passOf(result, checkout, new Date())
+  if (pass === undefined || path === undefined) return
+  try {
+    appendPass(path, pass)
+  } catch (error) {
+    printLine(`the pass of ${pass.name} was not recorded: ${(error as Error).message}`)
+  }
 }
 
 /** `fileTimes`: the lines that test/support/file-times.ts wrote. */
@@ -119,13 +154,15 @@ function record(inputs: Inputs, results: readonly Result[], fileTimes: string, p
 
 async function execute(run: Run, directory: string): Promise<number> {
   const startMs = performance.now()
+  const elapsed = (): number => (performance.now() - startMs) / 1000
+  const checkout = currentCheckout()
   const fileTimes = join(directory, 'file-times')
   writeFileSync(fileTimes, '')
   // From Node 22 on, processes share the bytecode of their modules. Loading extra CAs would double the start of Node.
   // Long tests keep the environment, because they measure nodes and install packages.
   const fastStart = { NODE_COMPILE_CACHE: join(directory, 'compile-cache'), NODE_EXTRA_CA_CERTS: '' }
   const results: Result[] = []
-  await schedule(run.parts, run.inputs.costs, availableParallelism(), async (part, worker) => {
+  const left = await schedule(run.parts, run.plan, elapsed, async (part, worker) => {
     printLine(`start  ${part.name}`)
     const isLong = part.group === 'pairs' || part.group === 'alone'
     const isTimedByFile = part.group === 'unit' || part.group === 'real'
@@ -136,11 +173,13 @@ async function execute(run: Run, directory: string): Promise<number> {
     }
     const result = await runPart(part, join(directory, `${run.parts.indexOf(part)}.log`), env)
     results.push(result)
+    recordPass(result, checkout, run.passesPath)
     printLine(`${result.output}${resultLine(result)}`)
   })
   if (run.recordIn !== undefined) record(run.inputs, results, readFileSync(fileTimes, 'utf8'), run.recordIn)
-  printLine(summary(results, (performance.now() - startMs) / 1000, run.notes))
-  return results.some(({ failed }) => failed > 0) ? 1 : 0
+  printLine(summary(results, elapsed(), [...leftLines(left, run.plan.costs), ...run.notes]))
+  if (results.some(({ failed }) => failed > 0)) return 1
+  return run.isRelease && left.length > 0 ? unfinishedCode : 0
 }
 
 async function main(): Promise<number> {
@@ -152,8 +191,7 @@ async function main(): Promise<number> {
     return 2
   }
   if (run.list) {
-    for (const { name, group } of run.parts)
-      printLine(`${name.padEnd(40)} ${group.padEnd(10)} ${String(run.inputs.costs[name] ?? '?').padStart(5)} s`)
+    for (const part of inOrder(run.parts, run.plan)) printLine(listLine(part, run.plan.costs, run.passes))
     return 0
   }
   const directory = mkdtempSync(join(tmpdir(), 'holdfast-suite-'))

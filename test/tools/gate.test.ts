@@ -1,23 +1,18 @@
-/** What the gate, `--since` and the search select. */
+/** What the gate and the search select. */
 
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { readCosts } from '../../tools/suite/costs.ts'
-import { longParts, platformParts, scenarios, searchedParts } from '../../tools/suite/long-parts.ts'
-import { filesOf, type Inputs, isIn, type Part } from '../../tools/suite/part.ts'
+import { scenarios, searchedParts, twoForms } from '../../tools/suite/long-parts.ts'
+import { filesOf, type Inputs, type Part } from '../../tools/suite/part.ts'
 import { findTestFiles, guarantees, mainCases, stages } from '../../tools/suite/parts.ts'
 import { summary } from '../../tools/suite/report.ts'
 import { searchParts } from '../../tools/suite/search.ts'
-import { changedPaths, partsForChange, rows } from '../../tools/suite/since.ts'
 
 const inputs: Inputs = { files: findTestFiles('.'), costs: readCosts(), mochaArgs: [] }
 const namesOf = (parts: readonly Part[]): string[] => parts.map(({ name }) => name)
 const sourceOf = (file: string): string => readFileSync(`test/${file}.test.ts`, 'utf8')
-
-function foldersIn(parent: string): string[] {
-  const folders = readdirSync(parent, { withFileTypes: true }).filter((entry) => entry.isDirectory())
-  return folders.map(({ name }) => `${parent}/${name}`)
-}
 
 describe('the gate', () => {
   const gate = stages.gate(inputs)
@@ -63,41 +58,29 @@ describe('the gate', () => {
   })
 })
 
-describe('test:long --since', () => {
-  const selected = (...paths: string[]): string[] => namesOf(partsForChange(inputs, paths))
-  const places = Object.values(rows).flatMap(({ tests }) => tests)
-
-  it('has a row for each source folder, and a row that names each folder of long tests', () => {
-    expect(Object.keys(rows)).to.include.members(foldersIn('src'))
-    const unnamed = foldersIn('test/long').filter((folder) => !places.some((place) => isIn(`test/${place}`, folder)))
-    expect(unnamed).to.deep.equal([])
+describe('a file with two forms', () => {
+  it('is listed, so that its long form runs', () => {
+    const users = inputs.files.filter((file) => /^import .*\/support\/form\.ts'$/m.test(sourceOf(file)))
+    expect(users).to.have.members(twoForms)
   })
 
-  it('has only rows whose folder and tests exist', () => {
-    const names = namesOf([...longParts(inputs), ...platformParts(inputs)])
-    expect(Object.keys(rows).filter((folder) => !existsSync(folder))).to.deep.equal([])
-    expect(places.filter((place) => !names.some((name) => isIn(name, place)))).to.deep.equal([])
+  it('runs short in the gate, and long in the search and in test:long:all', () => {
+    const filesWith = (form: string, parts: readonly Part[]): string[] =>
+      filesOf(parts.filter(({ command }) => command.includes(`TEST_FORM=${form}`)))
+    expect(filesWith('short', stages.gate(inputs))).to.include.members(twoForms)
+    expect(filesWith('long', searchedParts(inputs))).to.have.members(twoForms)
+    expect(filesWith('long', stages['long:all'](inputs))).to.have.members(twoForms)
   })
 
-  it('selects the tests and scenarios of the innermost folder, and nothing for other files', () => {
-    expect(selected('src/server/alerts/new.ts')).to.deep.equal([
-      'long/alerts/failures',
-      'long/alerts/mass-delete',
-      'swarm/alerts-1-10',
-    ])
-    expect(selected('src/server/new/new.ts')).to.include('long/upgrades/roll').and.not.include('long/alerts/failures')
-    expect(selected('CHANGELOG.md')).to.deep.equal([])
-  })
-
-  it('selects a changed test of any long stage, and the tests that use a changed helper', () => {
-    expect(selected('test/long/disks/rot.test.ts')).to.deep.equal(['long/disks/rot'])
-    expect(selected('test/support/address/unit.ts'))
-      .to.include('long/address/three-servers')
-      .and.not.include('long/disks/rot')
-  })
-
-  it('refuses what is not a commit', () => {
-    for (const text of ['no-such-commit', '--cached', '']) expect(() => changedPaths(text)).to.throw(/is not a commit/)
+  it('has fewer cases only in the short form', () => {
+    const script = `const { byForm, casesOfForm } = await import('${import.meta.resolve('../support/form.js')}')
+      console.log(byForm('few', 'many'), casesOfForm([...'abcd'], 2, 7).join(''))`
+    const printed = (form: string): string =>
+      execFileSync(process.execPath, ['--input-type=module', '-e', script], {
+        env: { TEST_FORM: form },
+        encoding: 'utf8',
+      })
+    expect([printed('short'), printed('long'), printed('')]).to.deep.equal(['few ad\n', 'many abcd\n', 'many abcd\n'])
   })
 })
 

@@ -11,10 +11,9 @@ import { type Group, type Inputs, isIn, type Part } from '../../tools/suite/part
 import { findTestFiles, leftOutLines, stages } from '../../tools/suite/parts.ts'
 import { summary } from '../../tools/suite/report.ts'
 import { type Result, runPart } from '../../tools/suite/run-part.ts'
-import { schedule } from '../../tools/suite/schedule.ts'
+import { isInShard } from '../../tools/suite/select/mutants.ts'
 import { skipLine } from '../../tools/suite/skips.ts'
-import { parseSlice, partsOfSlice, shardOf } from '../../tools/suite/slices.ts'
-import { turn } from '../support/turns.ts'
+import { parseSlice, partsOfSlice } from '../../tools/suite/slices.ts'
 
 const newFiles = ['long/install/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
 const inputs: Inputs = { files: [...findTestFiles('.'), ...newFiles], costs: readCosts(), mochaArgs: [] }
@@ -23,10 +22,10 @@ function shardText({ command }: Part): string | undefined {
   return command.find((arg) => arg.startsWith('TEST_SHARD='))?.slice('TEST_SHARD='.length)
 }
 
-/** A file in several shards counts once. */
+/** A file in several shards or in two forms counts once. */
 function filesOf(parts: readonly Part[]): string[] {
   return parts
-    .filter((part) => parseSlice(shardText(part) ?? '1/1').index === 1)
+    .filter((part) => parseSlice(shardText(part) ?? '1/1').index === 1 && !isIn(part.name, 'long-form'))
     .flatMap(({ command }) => command.flatMap((arg) => /^dist\/test\/(.*)\.test\.js$/.exec(arg)?.[1] ?? []))
 }
 
@@ -115,7 +114,9 @@ describe('test runner: slices', () => {
 
   it('together cover every mutant once', () => {
     const shards = all.filter(({ command }) => command.includes('--shard'))
-    expect(shards.flatMap((part) => shardOf(mutants, parseSlice(flagOf(part, '--shard'))))).to.have.members(mutants)
+    expect(
+      shards.flatMap((part) => mutants.filter((one) => isInShard(one, parseSlice(flagOf(part, '--shard'))))),
+    ).to.have.members(mutants)
   })
 
   it('together cover every shard of a divided file once', () => {
@@ -141,35 +142,6 @@ describe('test runner: slices', () => {
   it('are written K/N with K from 1 to N', () => {
     expect(parseSlice('2/7')).to.deep.equal({ index: 2, count: 7 })
     for (const text of ['0/3', '4/3', '1/0', '2', '', '1/2/3']) expect(() => parseSlice(text), text).to.throw(/K\/N/)
-  })
-})
-
-describe('test runner: schedule', () => {
-  it('starts the longest part first, and runs only background parts beside one that runs alone', async () => {
-    const parts = [partOf('x', 'alone'), partOf('y', 'alone'), partOf('sim', 'background')]
-    parts.push(...['a', 'b', 'c'].map((name) => partOf(name, 'pairs')))
-    const running = new Set<string>()
-    const seen: string[] = []
-    await schedule(parts, { a: 1, b: 3, c: 2, x: 1, y: 2 }, 2, async ({ name }) => {
-      running.add(name)
-      seen.push([...running].join(' '))
-      await turn()
-      if (name !== 'sim') running.delete(name)
-    })
-    expect(seen).to.deep.equal(['sim', 'sim b', 'sim b c', 'sim c a', 'sim y', 'sim x'])
-  })
-
-  it('runs one unit part more than there are cores, but at most eight', async () => {
-    const parts = Array.from({ length: 12 }, (_, i) => partOf(`unit/${i}`, 'unit'))
-    const workersOn = async (cores: number): Promise<number> => {
-      const workers = new Set<number>()
-      await schedule(parts, {}, cores, async (_, worker) => {
-        workers.add(worker)
-        await turn()
-      })
-      return workers.size
-    }
-    expect([await workersOn(2), await workersOn(64)]).to.deep.equal([3, 8])
   })
 })
 

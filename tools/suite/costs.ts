@@ -1,4 +1,7 @@
-/** Recorded run times. They decide the order of parts, what fits into a search, and which unit test files count as slow. */
+/**
+ * The expected run times. They decide which unit test files count as slow, and which files share a process. For a part,
+ * the time is an estimate until the record of passes has a measured one.
+ */
 
 import { readFileSync, writeFileSync } from 'node:fs'
 
@@ -10,13 +13,14 @@ export const costsPath = 'test/costs.json'
 const recordedSecondsMin = 0.5
 /** A part without a record is assumed to be fairly long, so that it starts early. */
 const unknownSeconds = 60
+const unknownLongSeconds = 180
 
 export function readCosts(path: string = costsPath): Costs {
   return JSON.parse(readFileSync(path, 'utf8')) as Costs
 }
 
-export function secondsOf(costs: Costs, part: { readonly name: string }): number {
-  return costs[part.name] ?? unknownSeconds
+export function secondsOf(costs: Costs, part: { readonly name: string; readonly seconds?: number }): number {
+  return part.seconds ?? costs[part.name] ?? (part.name.startsWith('long/') ? unknownLongSeconds : unknownSeconds)
 }
 
 /** Replaces the records of what was measured, and drops those whose name is not in `known`. */

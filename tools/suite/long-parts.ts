@@ -1,17 +1,8 @@
 /** The long tests, divided among `test:long`, `test:platform` and `test:search`. A release runs all three. */
 
 import { basename } from 'node:path'
-import {
-  filePart,
-  filesIn,
-  type Inputs,
-  isIn,
-  mutantPart,
-  type Part,
-  type Scenario,
-  scriptPart,
-  swarmPart,
-} from './part.ts'
+import { filePart, filesIn, type Inputs, isIn, mocha, type Part, type Scenario, scriptPart, swarmPart } from './part.ts'
+import { mutantShards, wholeShard } from './select/mutants.ts'
 
 /** Files outside test/long that count as long tests. */
 export const olderReleases: readonly string[] = ['0-2', '0-3', '0-4'].map((name) => `real/compatibility-${name}`)
@@ -39,7 +30,18 @@ const searched = [
   'long/server/soak',
 ]
 
-/** The files that the two lists above name. */
+/** Unit test files of which the gate runs a short form: see test/support/form.ts. */
+export const twoForms: readonly string[] = [
+  'archive/refill/lost',
+  'bench/run.slow',
+  'cli/lost-replies/commands.slow',
+  'core/meta/apply-property.slow',
+  'meta/keys/crashes.slow',
+  'replication/offsite/simulation',
+  'storage/engine/crash-points.slow',
+]
+
+/** The files that `platform` and `searched` name. */
 export const placedFiles: readonly string[] = [...platform, ...searched]
 
 /** A release runs the seeds from 1 to this number. */
@@ -61,7 +63,6 @@ export const releaseSeeds: Readonly<Record<Scenario, number>> = {
 export const scenarios = Object.keys(releaseSeeds) as readonly Scenario[]
 
 const seedsPerPart = 100
-const mutantShards = 8
 /** As one part, each of these files would take too long for a short search. */
 const shardCounts: Readonly<Record<string, number>> = {
   'disk-crash': 8,
@@ -135,13 +136,21 @@ export function platformParts(inputs: Inputs): Part[] {
   return partsOf(inputs, filesIn(inputs, ...platform))
 }
 
-/** The files and the mutants of the search. */
+export function searchedFileParts(inputs: Inputs): Part[] {
+  return partsOf(inputs, filesIn(inputs, ...searched))
+}
+
+export function longFormParts(inputs: Inputs): Part[] {
+  return filesIn(inputs, ...twoForms).map((file) => ({
+    name: `long-form/${file}`,
+    group: 'pairs',
+    command: ['env', 'TEST_FORM=long', ...mocha(inputs, 'unit', [file], '--exit')],
+  }))
+}
+
+/** The files, the long forms and the mutants of the search. */
 export function searchedParts(inputs: Inputs): Part[] {
-  // Mutants stay out of the background: a test that timed out for lack of a core would count as a find.
-  const mutants = Array.from({ length: mutantShards }, (_, i) =>
-    mutantPart(String(i + 1), 'pairs', ['--shard', `${i + 1}/${mutantShards}`]),
-  )
-  return [...partsOf(inputs, filesIn(inputs, ...searched)), ...mutants]
+  return [...searchedFileParts(inputs), ...longFormParts(inputs), ...mutantShards.map(wholeShard)]
 }
 
 /** Every long test, every mutant, and fixed seeds. */

@@ -18,6 +18,8 @@ export interface Part {
   readonly isCheck?: boolean
   /** A skipped test fails it. */
   readonly isRequired?: boolean
+  /** The expected time of a part whose content differs from run to run. */
+  readonly seconds?: number
   /** Printed after a failure. */
   readonly advice?: string
 }

@@ -47,7 +47,7 @@ const s3Clients = 'long/s3/s3-clients'
 export const mainCases: Readonly<Record<string, readonly string[]>> = {
   'long/address/three-servers': ['takes the address once that is repaired', 'silent-machine'],
   'long/drills/lose-site': ['fails over and back'],
-  'long/install/install': ['npm pack in a fresh clone'],
+  'long/install/install': ['npm pack of this build'],
   'long/install/install-server': ['makes a cluster under systemd', 'serves S3 on every machine'],
   'long/migration/migrate': ['keeps versions, markers'],
   'long/space/space': ['are refused only when', 'after half were deleted', 'are intact afterwards'],
@@ -122,7 +122,8 @@ function unitParts(inputs: Inputs, prefix: string, files: readonly string[] = un
   }
   return [...new Set(files.map(partOf))].map((name) => {
     const own = files.filter((file) => partOf(file) === name)
-    return { name, group: 'unit', command: mocha(inputs, 'unit', own, '--exit', '--reporter', 'dot') }
+    const command = mocha(inputs, 'unit', own, '--exit', '--reporter', 'dot')
+    return { name, group: 'unit', command: ['env', 'TEST_FORM=short', ...command] }
   })
 }
 

@@ -1,5 +1,8 @@
 /** What a run of the suite prints. */
 
+import { type Costs, secondsOf } from './costs.ts'
+import type { Part } from './part.ts'
+import type { Passes } from './record/passes.ts'
 import type { Result } from './run-part.ts'
 
 const repeatedLinesMax = 100
@@ -12,6 +15,26 @@ export function resultLine({ part, seconds, passed, failed, skipped }: Result): 
   const counts = `${passed} passed${countIfAny(failed, 'failed')}${countIfAny(skipped.length, 'skipped')}`
   const verdict = failed > 0 ? 'FAILED' : passed > 0 ? 'ok' : 'skip'
   return `${verdict.padEnd(6)} ${part.name.padEnd(40)} ${seconds.toFixed(1).padStart(7)} s  ${counts}`
+}
+
+/** A line of `--list`. */
+export function listLine(part: Part, costs: Costs, passes: Passes): string {
+  const pass = passes.get(part.name)
+  const cpu = pass?.cpuSeconds === undefined ? '' : `${pass.cpuSeconds} s of CPU, `
+  const source = pass === undefined ? 'estimate' : `${cpu}passed at ${pass.commit} on ${pass.date.slice(0, 10)}`
+  return `${part.name.padEnd(40)} ${part.group.padEnd(10)} ${String(secondsOf(costs, part)).padStart(6)} s  ${source}`
+}
+
+/** Names the parts for which the budget had no room. */
+export function leftLines(left: readonly Part[], costs: Costs): string[] {
+  if (left.length === 0) return []
+  const minutes = Math.ceil(left.reduce((sum, part) => sum + secondsOf(costs, part), 0) / 60)
+  return [
+    ...left.map(
+      (part) => `${'left'.padEnd(6)} ${part.name.padEnd(40)} ${secondsOf(costs, part).toFixed(1).padStart(7)} s`,
+    ),
+    `not run for lack of time: ${left.length} of the parts, whose times add up to ${minutes} min`,
+  ]
 }
 
 /** Mocha's list of failures, or else the end of the output. */

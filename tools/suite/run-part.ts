@@ -5,12 +5,15 @@ import { once } from 'node:events'
 import { open, readFile } from 'node:fs/promises'
 import { stripVTControlCharacters } from 'node:util'
 import type { Part } from './part.ts'
+import { CpuMeter, readProcessTimes } from './record/cpu-time.ts'
 import { type Skip, skipsIn } from './skips.ts'
 import { withSourcePositions } from './source-positions.ts'
 
 export interface Result {
   readonly part: Part
   readonly seconds: number
+  /** Includes the processes that it started. Unknown without /proc, and for a part that ends before the first sample. */
+  readonly cpuSeconds?: number | undefined
   /** Tests, seeds or mutants. A check counts as one. */
   readonly passed: number
   /** At least 1 when the process did not exit with 0. */
@@ -21,6 +24,7 @@ export interface Result {
 
 /** A part that runs longer hangs. */
 const limitMs = 45 * 60_000
+const cpuSampleMs = 1000
 
 function sumOf(output: string, pattern: RegExp): number {
   return [...output.matchAll(pattern)].reduce((sum, match) => sum + Number(match[1]), 0)
@@ -34,29 +38,25 @@ export async function runPart(part: Part, log: string, env: Readonly<Record<stri
   const child = spawn(program, args, { stdio: ['ignore', file.fd, file.fd], env: { ...process.env, ...env } })
   // The timeout option of spawn would keep its timer running when the program does not start.
   const limit = setTimeout(() => child.kill(), limitMs)
+  const meter = new CpuMeter(child.pid ?? -1)
+  const sampler = setInterval(() => meter.sample(readProcessTimes()), cpuSampleMs)
   const failure = await once(child, 'exit').then(
     ([code, signal]) => (code === 0 ? undefined : `ended with ${code ?? signal}`),
     (error: unknown) => `did not start: ${String(error)}`,
   )
   clearTimeout(limit)
+  clearInterval(sampler)
   await file.close()
-  const seconds = (performance.now() - startMs) / 1000
+  const timed = { part, seconds: (performance.now() - startMs) / 1000, cpuSeconds: meter.seconds }
   const output = stripVTControlCharacters(await readFile(log, 'utf8'))
   const passed = sumOf(output, /^ *(\d+) (?:passing|runs passed|of \d+ mutants found)/gm)
   const skipped = skipsIn(output)
   if (failure === undefined) {
-    if (part.isCheck === true) return { part, seconds, passed: 1, failed: 0, skipped, output }
+    if (part.isCheck === true) return { ...timed, passed: 1, failed: 0, skipped, output }
     if (passed === 0 && skipped.length === 0) skipped.push({ title: part.name, reason: 'ran no test' })
-    if (part.isRequired !== true || skipped.length === 0) return { part, seconds, passed, failed: 0, skipped, output }
-    return {
-      part,
-      seconds,
-      passed,
-      failed: skipped.length,
-      skipped,
-      output: `${output}${part.name} may skip no test\n`,
-    }
+    if (part.isRequired !== true || skipped.length === 0) return { ...timed, passed, failed: 0, skipped, output }
+    return { ...timed, passed, failed: skipped.length, skipped, output: `${output}${part.name} may skip no test\n` }
   }
   const failed = Math.max(1, sumOf(output, /^ *(\d+) (?:failing|runs failed)/gm))
-  return { part, seconds, passed, failed, skipped, output: `${withSourcePositions(output)}${part.name} ${failure}\n` }
+  return { ...timed, passed, failed, skipped, output: `${withSourcePositions(output)}${part.name} ${failure}\n` }
 }

@@ -3,7 +3,7 @@
 import { Prng } from '../../src/base/prng.ts'
 import { secondsOf } from './costs.ts'
 import { scenarios, searchedParts } from './long-parts.ts'
-import { type Inputs, type Part, swarmPart } from './part.ts'
+import { type Inputs, type Group, type Part, type Swarm, swarmPart } from './part.ts'
 
 /** The variables from which tests read a seed. */
 const seedVariables = ['HOLDFAST_SEED', 'DISK_SEED', 'HISTORY_SEED', 'ROT_SEED']
@@ -29,17 +29,19 @@ function withSeed(part: Part, seed: number): Part {
   }
 }
 
+/** A swarm that begins at a random seed. */
+export function newSwarm(random: Prng, group: Group, swarm: Omit<Swarm, 'from'>): Part {
+  const from = firstSeed + random.below(seedsMax)
+  return { ...swarmPart(`${swarm.scenario}@${from}`, group, [{ ...swarm, from }]), advice: swarmAdvice }
+}
+
 /** One core simulates, with equal time for each scenario. */
 function swarms(random: Prng, seconds: number): Part[] {
   const rounds = Math.ceil(seconds / scenarios.length / swarmSecondsMax)
   const budgetSeconds = Math.max(1, Math.floor(seconds / scenarios.length / rounds))
   return Array.from({ length: rounds }, () => scenarios)
     .flat()
-    .map((scenario) => {
-      const from = firstSeed + random.below(seedsMax)
-      const part = swarmPart(`${scenario}@${from}`, 'pairs', [{ scenario, from, seeds: firstSeed, budgetSeconds }])
-      return { ...part, advice: swarmAdvice }
-    })
+    .map((scenario) => newSwarm(random, 'pairs', { scenario, seeds: firstSeed, budgetSeconds }))
 }
 
 /** The other core runs test files and mutants in random order, as long as their recorded times fit. */

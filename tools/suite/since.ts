@@ -1,18 +1,12 @@
 /** Selects the long tests and simulations for a change. A table decides, because most long tests start the whole program. */
 
-import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import {
-  allLongParts,
-  longParts,
-  olderReleases,
-  platformParts,
-  releaseSeeds,
-  scenarios,
-  swarmParts,
-} from './long-parts.ts'
-import { filesOf, type Inputs, isIn, type Part, type Scenario } from './part.ts'
+import type { Mutant } from '../mutants/mutant.ts'
+import { olderReleases, scenarios } from './long-parts.ts'
+import { filesOf, isIn, type Part, type Scenario } from './part.ts'
+import type { Changes } from './record/git.ts'
+import { changedMutants } from './select/mutants.ts'
 
 interface Row {
   /** Folders, files or parts of `test:long` and `test:platform`. */
@@ -29,7 +23,7 @@ const metadata = 'ageing metadata meta-damage stale-metadata backups restore los
 const data = 'ageing engine disks repair erasure space undo'
 const servers = 'ageing server start replacement tasks first-year upgrades/roll'
 
-/** By source folder. The row of the innermost folder applies. */
+/** By source folder or file. The row of the innermost folder applies. */
 export const rows: Readonly<Record<string, Row>> = {
   'src/archive': row('ageing archive drills/lose-everything', ['archive', 'undo']),
   'src/base': row('server clients', ['plain', 'recovery']),
@@ -90,44 +84,77 @@ export const rows: Readonly<Record<string, Row>> = {
   deploy: row('package containers endpoint address install'),
   'docs/operating': row('first-year install/install-guide install/install-server server/move-guide'),
   proto: row('clients upgrades', [], olderReleases),
+  'test/ageing': row('ageing'),
+  'test/fixtures': row('upgrades first-year export/releases', [], olderReleases),
+  'test/foreign': row('clients/python engine/python-disk metadata/porcupine s3 migration archive package/ten-commands'),
+  'tools/build-package.sh': row('package'),
   'tools/bundle': row('install package'),
   'tools/package': row('package'),
+  'tools/package.ts': row('package'),
+  'tools/prepare.sh': row('install'),
+  'tools/sim-runner.ts': row('', scenarios),
+  'tools/sim-tasks.ts': row('', scenarios),
+  'tools/sim.ts': row('', scenarios),
 }
 
-/** A change gets this share of the seeds of a release. */
-const seedShare = 0.1
-
-function git(...args: readonly string[]): string[] {
-  return execFileSync('git', args, { encoding: 'utf8', stdio: 'pipe' }).split('\0').filter(Boolean)
+interface SearchedRow {
+  /** A change anywhere in one of these selects the whole file. */
+  readonly folders: readonly string[]
+  /**
+   * What a release runs otherwise: a quarter of the tests if they are independent, or those with one of the texts in their
+   * title. Without it, a file in several parts runs one of them, and another file runs whole.
+   */
+  readonly sample?: 'any tests' | readonly string[]
 }
 
-/** Includes what is not committed. Throws if `revision` names no commit. */
-export function changedPaths(revision: string): string[] {
-  try {
-    git('rev-parse', '--verify', '--end-of-options', `${revision}^{commit}`)
-  } catch {
-    throw new Error(`--since ${JSON.stringify(revision)} is not a commit`)
-  }
-  return [
-    ...git('diff', '-z', '--name-only', '--no-renames', revision, '--'),
-    ...git('ls-files', '-z', '--others', '--exclude-standard'),
-  ]
+const engine = ['src/storage/engine', 'src/core/chunk', 'src/drivers/fs', 'src/drivers/leveldb']
+const disks = [...engine, 'src/server/disks', 'src/meta/control/disks']
+const metaFiles = ['src/meta/wal', 'src/meta/state', 'src/meta/recovery', 'src/server/metadata', 'src/drivers/leveldb']
+const enrollment = ['server', 'meta', 'main', 'drivers'].map((layer) => `src/${layer}/enrollment`)
+const drills = ['src/drills', 'src/core/drills', 'src/meta/drills', 'src/server/drills', 'src/main/drill']
+
+/** By file of the search. `rows` selects none of them. */
+export const searchedRows: Readonly<Record<string, SearchedRow>> = {
+  'long/disks/rot': { folders: engine, sample: 'any tests' },
+  'long/disks/server-damaged-files': { folders: disks, sample: ['flipped'] },
+  'long/disks/server-hung-disk': { folders: [...disks, 'src/storage/heartbeat'], sample: ['one process'] },
+  'long/drills/drills': { folders: drills },
+  'long/drills/live-servers': { folders: drills, sample: 'any tests' },
+  'long/engine/disk-crash': { folders: engine },
+  'long/engine/disk-crash-points': { folders: engine, sample: 'any tests' },
+  'long/engine/disk-faults': { folders: engine, sample: 'any tests' },
+  'long/engine/disk-kill': { folders: engine },
+  'long/enrollment/clocks': {
+    folders: [...enrollment, 'src/core/time', 'src/meta/time', 'src/drivers/tls'],
+    sample: ['whose cluster time stays ahead', 'keeps its CA file after'],
+  },
+  'long/enrollment/damaged-files': {
+    folders: [...enrollment, 'src/meta/keys', 'src/main/master-key'],
+    sample: [
+      'whose data directory is rolled back',
+      'gets the master key from the leader',
+      'joins again when all copies',
+    ],
+  },
+  'long/meta-damage/single': { folders: metaFiles },
+  'long/meta-damage/two-servers': { folders: metaFiles },
+  'long/meta-damage/worse-cases': { folders: metaFiles },
+  'long/metadata/history': { folders: ['src/core/raft', 'src/meta/raft', 'src/meta/replica', 'src/meta/batch'] },
+  'long/server/soak': { folders: ['test/soak', 'src/main/supervisor'], sample: ['leaves no process and no file'] },
 }
 
-/** The paths, and each file of test/ that imports one of test/ among them, directly or not. */
-function withImporters(paths: readonly string[]): Set<string> {
+/** For each file of test/, those that import or start it. */
+function readImporters(): ReadonlyMap<string, readonly string[]> {
   const importers = new Map<string, string[]>()
   for (const name of readdirSync('test', { recursive: true, encoding: 'utf8' })) {
     if (!name.endsWith('.ts')) continue
     const path = join('test', name)
-    for (const [, relative = ''] of readFileSync(path, 'utf8').matchAll(/ from '(\.[^']*)'/g)) {
-      const imported = join(dirname(path), relative)
+    for (const [, relative = ''] of readFileSync(path, 'utf8').matchAll(/'(\.\.?\/[^']*)\.[jt]s'/g)) {
+      const imported = join(dirname(path), `${relative}.ts`)
       if (isIn(imported, 'test')) importers.set(imported, [...(importers.get(imported) ?? []), path])
     }
   }
-  const found = new Set(paths)
-  for (const path of found) for (const importer of importers.get(path) ?? []) found.add(importer)
-  return found
+  return importers
 }
 
 function rowOf(path: string): Row[] {
@@ -135,17 +162,52 @@ function rowOf(path: string): Row[] {
   return Object.hasOwn(rows, path) ? [rows[path] as Row] : rowOf(dirname(path))
 }
 
-/** A changed test runs whatever its stage. The table selects none of the files of the search. */
-export function partsForChange(inputs: Inputs, paths: readonly string[]): Part[] {
+/** What a set of changed paths concerns. */
+export interface Effect {
+  readonly paths: ReadonlySet<string>
+  readonly scenarios: ReadonlySet<Scenario>
+  readonly mutants: readonly Mutant[]
+  /** Whether a test file of the part changed, or a file of test/ that it uses. */
+  readonly changesTest: (part: Part) => boolean
+  /** Whether its test changed, or a row names it. It is false for swarms and mutants. */
+  readonly selects: (part: Part) => boolean
+}
+
+export function effectOf(paths: readonly string[], importers = readImporters()): Effect {
   const chosen = paths.flatMap(rowOf)
-  const places = chosen.flatMap(({ tests }) => tests)
-  const byTable = [...longParts(inputs), ...platformParts(inputs)]
-    .map(({ name }) => name)
-    .filter((name) => places.some((place) => isIn(name, place)))
-  const changed = withImporters(paths)
-  const isChanged = (part: Part): boolean => filesOf([part]).some((file) => changed.has(`test/${file}.test.ts`))
-  const swarms = [...new Set(chosen.flatMap((one) => one.scenarios))].flatMap((scenario) =>
-    swarmParts(scenario, Math.ceil(releaseSeeds[scenario] * seedShare)),
-  )
-  return [...allLongParts(inputs).filter((part) => byTable.includes(part.name) || isChanged(part)), ...swarms]
+  const places = [...new Set(chosen.flatMap(({ tests }) => tests))]
+  const reached = new Set(paths)
+  for (const path of reached) for (const importer of importers.get(path) ?? []) reached.add(importer)
+  const changesTest = (part: Part): boolean => filesOf([part]).some((file) => reached.has(`test/${file}.test.ts`))
+  const hasRow = (part: Part): boolean => {
+    const [file = ''] = filesOf([part])
+    // The folders of unit tests mirror those of the sources.
+    const mirrored = isIn(part.name, 'long-form')
+      ? [file.replace(/\/.*/, '')].flatMap((top) => [top, `src/${top}`])
+      : undefined
+    const folders = mirrored ?? searchedRows[file]?.folders
+    if (folders === undefined) return places.some((place) => isIn(part.name, place))
+    return paths.some((path) => folders.some((folder) => isIn(path, folder)))
+  }
+  return {
+    paths: new Set(paths),
+    scenarios: new Set(chosen.flatMap((one) => one.scenarios)),
+    mutants: changedMutants(reached),
+    changesTest,
+    selects: (part) => changesTest(part) || hasRow(part),
+  }
+}
+
+/** The effect of the changes since a commit, or undefined if that commit is unknown. */
+export type Effects = (commit: string | undefined) => Effect | undefined
+
+export function effectsOf(changes: Changes): Effects {
+  const importers = readImporters()
+  const known = new Map<string, Effect>()
+  return (commit) => {
+    const paths = commit === undefined ? undefined : changes(commit)
+    if (commit === undefined || paths === undefined) return undefined
+    if (!known.has(commit)) known.set(commit, effectOf(paths, importers))
+    return known.get(commit)
+  }
 }

@@ -42,6 +42,7 @@ export interface Task {
   readonly members?: boolean | undefined
   readonly archive?: boolean | undefined
   readonly undo?: boolean | undefined
+  readonly claims?: boolean | undefined
   readonly migration?: boolean | undefined
   readonly recovery?: boolean | undefined
   readonly alerts?: boolean | undefined
@@ -131,6 +132,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     roll: task.roll === true ? { crypto: nodeCrypto } : undefined,
     archive: task.archive === true ? { crypto: nodeCrypto } : undefined,
     undo: task.undo === true ? { crypto: nodeCrypto } : undefined,
+    claims: task.claims === true ? { crypto: nodeCrypto } : undefined,
     migration: task.migration === true ? { crypto: nodeCrypto } : undefined,
   }
   const result = await simulate({ ...options, trace: tracer(task, trace) })

@@ -65,6 +65,7 @@ cluster level only:
   --members         grow to three meta members and replace each of them, with crashes and partitions
   --archive         archive a cluster to an S3 store under faults, and restore every point
   --undo            read and revert earlier times under faults, on full disks and after restores
+  --claims          inflict the losses that status calls protected, also on full disks, and follow the advice
   --migration       migrate a bucket from an S3 store that changes and fails, with crashes
   --recovery        one or three servers with rollbacks, damaged files and restores; the operator follows their advice
   --alerts          one to five servers; a failure must cause one alert within 90 s, and a planned restart none
@@ -115,6 +116,7 @@ function parseFlags(args: string[]) {
         members: { type: 'boolean' },
         archive: { type: 'boolean' },
         undo: { type: 'boolean' },
+        claims: { type: 'boolean' },
         migration: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
@@ -168,6 +170,7 @@ const fixedScenarios = [
   'roll',
   'archive',
   'undo',
+  'claims',
 ] as const
 const scenarioFlags = ['volumes', 'erasure', 'sites', ...fixedScenarios, 'space'] as const
 /** Options that only the cluster simulator uses. */
@@ -237,6 +240,7 @@ function settingsOf(flags: Flags): Settings {
       members: flags.members,
       archive: flags.archive,
       undo: flags.undo,
+      claims: flags.claims,
       migration: flags.migration,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,

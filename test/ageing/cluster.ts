@@ -5,6 +5,7 @@ import { randomInt } from 'node:crypto'
 import { appendFileSync, cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { Mutex } from '../../src/base/async/mutex.ts'
 import { connect, isStoreError, type Store } from '../../src/main/index.ts'
 import { metaTimesDefault } from '../../src/sdk/meta/session.ts'
 import { freePort, until } from '../support/processes.ts'
@@ -51,6 +52,8 @@ export class Cluster {
   /** It lasts through all restarts. */
   store!: Store
   readonly shape: Shape
+  /** Held while a machine is away, because the cluster survives only one at a time. */
+  readonly faults: Mutex = new Mutex()
   readonly #tally: Tally
   readonly #network = `127.${randomInt(1, 255)}.${randomInt(1, 255)}`
   readonly #all: TestMachine[] = []

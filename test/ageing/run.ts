@@ -8,6 +8,7 @@ import type { TestMachine } from '../support/server/machines.ts'
 import type { Cluster, Shape } from './cluster.ts'
 import { archive } from './features/archive.ts'
 import { backups } from './features/backups.ts'
+import { claims } from './features/claims.ts'
 import { exportFiles } from './features/export.ts'
 import { fullDisks } from './features/full-disks.ts'
 import { leveldb } from './features/leveldb.ts'
@@ -26,6 +27,7 @@ const allFeatures = [
   objects,
   s3,
   undo,
+  claims,
   fullDisks,
   stripes,
   uploads,

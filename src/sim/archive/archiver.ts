@@ -21,6 +21,8 @@ import { identityCompressor, MemoryScratch } from './fakes.ts'
 import type { MemoryMountPoint } from './mount-point.ts'
 import type { Site } from './site.ts'
 
+type ArchivedSite = Pick<Site, 'env' | 'net' | 'fail' | 'random' | 'meta' | 'prefix' | 'keyFiles'>
+
 interface Disks {
   readonly mountPoint: MemoryMountPoint
   /** Lets a checker see the calls. */
@@ -52,7 +54,7 @@ export function openFiles(env: ArchiveEnv, s3: MemoryS3, access: ArchiveAccess, 
 }
 
 /** It runs beside the meta node with this index, and reads its master keys. */
-export function archiverHost(site: Site, index: number, s3: MemoryS3, crypto: Crypto, disks?: Disks): ClientHost {
+export function archiverHost(site: ArchivedSite, index: number, s3: MemoryS3, crypto: Crypto, disks?: Disks): ClientHost {
   const scratch = { cache: new MemoryScratch(), work: new MemoryScratch() }
   const random = site.random.fork('scratch')
   return new ClientHost(site, `${site.prefix}a${index + 1}`, (own, host) => {

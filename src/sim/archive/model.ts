@@ -36,9 +36,9 @@ export class Model {
     }
   }
 
-  /** Returns the first difference. */
-  compare(index: number, found: Facts): string | undefined {
-    const sent = [...this.#changes].filter(({ sentIndex }) => sentIndex < index)
+  /** Returns the first difference. Each fact may be that of any index from `index` to `untilIndex`. */
+  compare(index: number, found: Facts, untilIndex: number = index): string | undefined {
+    const sent = [...this.#changes].filter(({ sentIndex }) => sentIndex < untilIndex)
     for (const name of new Set([found, ...sent.map(({ facts }) => facts)].flatMap(Object.keys))) {
       const changes = sent.filter(({ facts }) => name in facts)
       const settled = changes.findLast(({ answeredIndex }) => answeredIndex <= index)

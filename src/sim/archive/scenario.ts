@@ -10,8 +10,6 @@
  * had the lock that it claims.
  */
 
-import { refillPoint } from '../../archive/restore/refill-point.ts'
-import { restorePoint } from '../../archive/restore/restore-point.ts'
 import { openArchive } from '../../archive/store/open.ts'
 import type { Archive, ArchiveEnv, Point } from '../../archive/types.ts'
 import { assert } from '../../base/assert.ts'
@@ -24,6 +22,7 @@ import type { Env } from '../../ports/env.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import { type Counts, describeCounts } from '../check/counts.ts'
+import { judgeResult } from '../claims/result.ts'
 import { Values } from '../clients/values.ts'
 import type { ClientHost } from '../cluster/client-host.ts'
 import { SimFailure, type SimOptions } from '../cluster/outcome.ts'
@@ -38,7 +37,7 @@ import { buckets, readFacts } from './facts.ts'
 import { identityCompressor } from './fakes.ts'
 import { Medium } from './medium.ts'
 import { Model } from './model.ts'
-import { Site } from './site.ts'
+import { restoreInto, Site } from './site.ts'
 import { Succession } from './succession.ts'
 import { User } from './user.ts'
 import { type PointLife, WatchedBucket } from './watched-bucket.ts'
@@ -338,19 +337,14 @@ export class ArchiveScenario extends SimRun {
     if (points.length === 0) return 'its own file has too short a lock, or needs another key'
     const from = { archive, point, points, signal: this.#signal }
     const site = new Site(this, this.#count('restored points'), this.#env.crypto, this.#keyOf(point))
-    for (const meta of site.metas) {
-      meta.host.alive = true
-      const member = { node: meta.host.id, addresses: site.meta, replicas: 1 }
-      await restorePoint(this.#env, meta.stores(this.#env.entropy), { ...from, ...member })
-    }
-    await site.start()
-    const missing = await refillPoint(this.#env, { ...from, store: site.store })
+    const failure = await restoreInto(this.#env, site, from)
     // No user writes to the restored cluster.
     const base = this.#succession?.restored?.image
     const { index } = base === undefined || base.clusterId === point.image.clusterId ? point.image : base
-    const problem = missing?.cause ?? this.#model.compare(index, await readFacts(site.store))
+    const difference = async (): Promise<string | undefined> => this.#model.compare(index, await readFacts(site.store))
+    await judgeResult({ command: 'the restore', failure, difference }, 'the point is complete')
     site.destroy()
-    return problem
+    return undefined
   }
 
   protected async steps(): Promise<void> {

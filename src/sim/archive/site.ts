@@ -1,5 +1,8 @@
 /** A cluster of real nodes: the one that is archived, or one that a point is restored into. */
 
+import { refillPoint } from '../../archive/restore/refill-point.ts'
+import { restorePoint } from '../../archive/restore/restore-point.ts'
+import type { Archive, ArchiveEnv, Point } from '../../archive/types.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import type { Env } from '../../ports/env.ts'
@@ -153,4 +156,18 @@ export class Site implements SimContext {
   fail(error: unknown): void {
     this.#run.fail(error)
   }
+}
+
+/** Restores a point into a site that was never started. Resolves to the cause, if data is missing. */
+export async function restoreInto(
+  env: ArchiveEnv,
+  site: Site,
+  from: { readonly archive: Archive; readonly point: Point; readonly points: readonly Point[]; readonly signal: AbortSignal },
+): Promise<string | undefined> {
+  for (const meta of site.metas) {
+    meta.host.alive = true
+    await restorePoint(env, meta.stores(env.entropy), { ...from, node: meta.host.id, addresses: site.meta, replicas: 1 })
+  }
+  await site.start()
+  return (await refillPoint(env, { ...from, store: site.store }))?.cause
 }

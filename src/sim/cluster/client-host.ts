@@ -8,12 +8,14 @@ import type { SimWorker } from '../clients/workload.ts'
 /** Creates the worker for one incarnation of the process. */
 export type WorkerFactory = (env: Env, host: SimProcess) => SimWorker
 
+type ClientContext = Pick<SimContext, 'env' | 'net' | 'fail'>
+
 export class ClientHost implements Victim {
   readonly host: SimProcess
   readonly kind = 'client'
   readonly devices = []
   readonly gone = false
-  readonly #context: SimContext
+  readonly #context: ClientContext
   readonly #make: WorkerFactory
   #worker: SimWorker | undefined
   #doneBefore = 0
@@ -21,7 +23,7 @@ export class ClientHost implements Victim {
   /** True once the last worker has finished. */
   over = false
 
-  constructor(context: SimContext, id: string, make: WorkerFactory) {
+  constructor(context: ClientContext, id: string, make: WorkerFactory) {
     this.#context = context
     this.#make = make
     this.host = new SimProcess(id)

@@ -33,6 +33,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly archive?: { readonly crypto: Crypto } | undefined
   /** Reads and reverts earlier times under faults, on full disks and after restores. */
   readonly undo?: { readonly crypto: Crypto } | undefined
+  /** Inflicts the losses that `status` calls protected, and follows the advice. */
+  readonly claims?: { readonly crypto: Crypto } | undefined
   /** The faults to choose from. By default the seed selects a subset. */
   readonly faults?: readonly FaultKind[] | undefined
   /** Virtual time during which faults are injected. */

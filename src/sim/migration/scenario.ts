@@ -13,6 +13,7 @@ import { changeSpec, mustMigration } from '../../replication/migration/admin/ope
 import { startMigration } from '../../replication/migration/admin/start.ts'
 import { specOf } from '../../replication/migration/job.ts'
 import { retryUntilSolved } from '../check/retry.ts'
+import { judgeResult } from '../claims/result.ts'
 import type { Victim } from '../cluster/context.ts'
 import type { SimOptions } from '../cluster/outcome.ts'
 import type { RunSummary } from '../cluster/run.ts'
@@ -139,7 +140,8 @@ export class MigrationScenario extends MigrationRun {
         const { equal } = await finishMigration(operator, bucket, { skipParked: false, onStatus: () => undefined })
         return equal ? undefined : 'versions were skipped'
       })
-      await checkEqual(source, this.store, bucket)
+      const difference = (): Promise<undefined> => checkEqual(source, this.store, bucket).then(() => undefined)
+      await judgeResult({ command: 'migrate finish', failure: undefined, difference })
     })
   }
 

@@ -8,6 +8,7 @@ import { Alerter } from '../../server/alerts/alerter.ts'
 import { reportOldFiles } from '../../server/backups/former-member.ts'
 import { runKeeper } from '../../server/backups/keep-backups.ts'
 import { MemberBackups } from '../../server/backups/member-backups.ts'
+import { MachineDisks } from '../../server/disks/machine-disks.ts'
 import { Enrollment } from '../../server/enrollment/enrollment.ts'
 import { Member } from '../../server/member/member.ts'
 import { checkNotOutdated, isOnlyMember, lostLine, metaIdentity, metaName } from '../../server/member/meta-directory.ts'
@@ -111,7 +112,7 @@ export class ServerCommand {
     }
     for (const warning of [...state.warnings, ...plan.warnings]) say(warning)
     const options = { host, port: firstPort, listenHost: host, s3Names: [], join, storageIds: [...plan.nodes.keys()] }
-    const parts = this.#partsOf(ports, enrollment, plan, () => machine.restartMember())
+    const parts = this.#partsOf(ports, enrollment, plan, () => machine)
     const machine: Machine = new Machine(parts, { ...settings, ...options })
     const rejoin = async ([address = '']: readonly string[]): Promise<void> => void (await joinCluster(ports, address))
     try {
@@ -130,13 +131,25 @@ export class ServerCommand {
     ports: ServerPorts,
     enrollment: Enrollment,
     plan: DiskPlan,
-    restartMember: () => Promise<void>,
+    machine: () => Machine,
   ): MachineParts {
     const { env, data, supervisor } = ports
     const { say } = this.#place
     const member = new Member(data, supervisor, say, async () => ports.backupDisks)
     const alerter = this.#alerter
-    const [backups, releases] = [memberBackups(ports, restartMember), machineReleases(ports, this.#place)]
+    const backups = memberBackups(ports, () => machine().restartMember())
+    const releases = machineReleases(ports, this.#place)
+    const nodes = new Map(plan.nodes)
+    const disks = new MachineDisks({
+      // Each directory is a drive of its own.
+      env: { ...env, mountPointOf: async (path) => path },
+      dir: data.path,
+      state: ports.state,
+      assignment: () => enrollment.assignment,
+      nodes,
+      restart: (id, whileStopped) => machine().restartStorage(id, whileStopped),
+      onChange: () => {},
+    })
     supervisor.beforeRestart = () => member.settled()
     return {
       env,
@@ -149,6 +162,7 @@ export class ServerCommand {
       onAlerts: (json) => alerter?.configure(json),
       actions: {
         ...releases.actions,
+        changeDisks: (change) => disks.change(change),
         backUp: () => backups.takeSoon(),
         ...(alerter && { testAlert: (input) => alerter.test(input) }),
       },
@@ -156,7 +170,7 @@ export class ServerCommand {
         watch: ({ onDeath }) => void (supervisor.onDeath = onDeath),
         checkCertificate: async () => {},
         startStorage: (id, acceptsEmpty) =>
-          supervisor.startStorage(id, plan.nodes.get(id) ?? [], () => enrollment.assignment, acceptsEmpty),
+          supervisor.startStorage(id, () => nodes.get(id) ?? [], () => enrollment.assignment, acceptsEmpty),
         stopClients: () => supervisor.stopClients(),
         stopAll: () => supervisor.stopAll(),
       },

@@ -1,5 +1,6 @@
 /** What the parts of a recovery run share. */
 
+import type { MetaConfig } from '../../config/types.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { OpenPoster } from '../../ports/http/poster.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
@@ -25,6 +26,8 @@ export interface RecoveryContext extends Pick<SimContext, 'world' | 'net' | 'ran
   readonly backupMs: number
   /** The length at which a Raft log is compacted. */
   readonly compactEntries: number
+  /** Replaces the small sizes and short times that make most runs cheap. */
+  readonly tuning?: (Pick<SimContext, 'diskSizes'> & { readonly meta: Partial<MetaConfig> }) | undefined
   /** A fault has put a wrong record into a state. Otherwise no assertion may break, and no check may find a difference. */
   readonly hasWrongRecord?: boolean
   /** Adds a step to the trace, and to the plan that the run prints. */

@@ -31,10 +31,28 @@ export class ServerDisk {
     this.chunks = new Map(other.chunks)
   }
 
-  async open(env: Env, host: SimProcess, nodeId: string): Promise<DiskEngine> {
+  get isDead(): boolean {
+    return this.directory.device.failReads
+  }
+
+  /** Also under a running node, which then gets only errors from it. */
+  die(): void {
+    Object.assign(this.directory.device, { failWrites: true, failReads: true })
+    this.directory.backups.wipe()
+    this.chunks.clear()
+  }
+
+  /** Mounts an empty drive with the same room. */
+  swap(): void {
+    Object.assign(this.directory.device, { failWrites: false, failReads: false })
+    this.directory.wipe()
+    this.chunks.clear()
+  }
+
+  async open(env: Env, host: SimProcess, nodeId: string, otherSizes?: Partial<typeof sizes>): Promise<DiskEngine> {
     const { path, files, extents } = this.directory
     const ports = { files: files.port(host), extents: extents.port(host), kv: this.directory.kvPort(host) }
-    return new WatchedEngine(await openReopeningDisk({ ...env, ...ports }, { path, nodeId, ...sizes, scrub }), {
+    return new WatchedEngine(await openReopeningDisk({ ...env, ...ports }, { path, nodeId, ...sizes, ...otherSizes, scrub }), {
       committing: () => [],
       committed: ({ id, length }) => this.chunks.set(id, length),
       deleting: (ids) => {

@@ -139,7 +139,7 @@ export class SimSupervisor implements MetaProcess {
       const node = createMetaNode(
         { ...env, security: { ...masterKeyOnly(crypto, random), masterKey, enrollment: enrollmentDriver } },
         directory.metaStores(env.entropy, child.host),
-        { ...metaConfig(0, 1, timers), ...own, dataDir: directory.path },
+        { ...metaConfig(0, 1, timers), ...this.#context.tuning?.meta, ...own, dataDir: directory.path },
         { compactEntries, trailingEntries: Math.floor(compactEntries / 4), retainBytes: 200 * compactEntries },
       )
       child.node = node
@@ -158,7 +158,7 @@ export class SimSupervisor implements MetaProcess {
 
   startStorage(
     id: string,
-    paths: readonly string[],
+    paths: () => readonly string[],
     assignment: () => Assignment,
     acceptsEmpty: () => boolean,
   ): Client {
@@ -168,14 +168,17 @@ export class SimSupervisor implements MetaProcess {
       title: `storage node ${id}`,
       seeds: [] as string[],
       isReady: async () => this.#children.get(name)?.node?.ready() === true,
-      replace: () => this.#stop(name).then(() => this.#spawn(name, launch)),
+      replace: (whileStopped?: () => Promise<void>) =>
+        this.#stop(name)
+          .then(whileStopped)
+          .finally(() => this.#spawn(name, launch)),
     }
     const launch: Launch = async (child, env, exit) => {
       const { zone, name: machine } = assignment()
       const meta = memberAddresses(assignment())
       client.seeds = meta
-      const disks = this.#place.disks.filter(({ directory }) => paths.includes(directory.path))
-      const engines = await Promise.all(disks.map((disk) => disk.open(env, child.host, id)))
+      const disks = this.#place.disks.filter(({ directory, isDead }) => !isDead && paths().includes(directory.path))
+      const engines = await Promise.all(disks.map((disk) => disk.open(env, child.host, id, this.#context.tuning?.diskSizes)))
       const times = { heartbeatMs: timers.health.heartbeatMs, metaSilenceMs: timers.health.suspectMs }
       const config = { id, zone, machine, advertise, meta, ...times, acceptsEmpty: acceptsEmpty() }
       const node = createStorageNode(env, engines, config, exit)

@@ -29,6 +29,8 @@ export class SimDevice {
   readonly #times: DiskTimes
   /** Every write fails with EIO. */
   failWrites = false
+  /** Every read of an extent fails with EIO. */
+  failReads = false
   /** The number of upcoming syncs that fail. Later syncs succeed, which can hide the data loss. */
   failSyncs = 0
   /** Bytes that other programs use on the filesystem. */
@@ -83,6 +85,10 @@ export class SimDevice {
     if (this.freeBytes() > 0) return
     this.faulted = true
     throw new StoreError('NO_SPACE', `${label}: ENOSPC: no space left on device`)
+  }
+
+  checkReadable(label: string): void {
+    if (this.failReads) throw this.#failed(label)
   }
 
   /** Resolves when the device has done it; rejects with EIO when it fails. */

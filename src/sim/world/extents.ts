@@ -168,6 +168,7 @@ export class SimExtentDisk {
       },
       sync: () => sync(extent.cover()),
       read: async (into, offset) => {
+        device.checkReadable(`extent ${number} read`)
         const piece = extent.current.subarray(offset, offset + into.length)
         into.set(piece)
         return piece.length

@@ -20,7 +20,10 @@ export function restarts({ cluster, tally, random }: Context): Feature {
   async function restart(signal: AbortSignal): Promise<void> {
     // An only machine runs longer each time, so that its processes age too.
     await untilPuts(hasPeers ? keys / 2 : keys * (2 + tally.of('restarts') / 2), signal)
-    if (signal.aborted) return
+    if (!signal.aborted) await cluster.faults.run(() => restartOne(signal))
+  }
+
+  async function restartOne(signal: AbortSignal): Promise<void> {
     const machine = machines[random.below(machines.length)]!
     const stop = (): Promise<void> => cluster.stop(machine, kills ? 'kill' : 'stop')
     kills = !kills

@@ -1,0 +1,48 @@
+/**
+ * The judge of claims, for the simulator and the ageing test. It reads `status`, inflicts a loss that is called
+ * protected, runs the advised commands, and compares the result with its model. A violation is a plain Error.
+ */
+
+import type { Seeded } from '../world/seed.ts'
+import { JudgedBucket } from './bucket.ts'
+import { type Claim, claims } from './claims.ts'
+import { judgeResult } from './result.ts'
+import type { Testbed } from './testbed.ts'
+import type { Trial } from './trial.ts'
+
+interface JudgeOptions {
+  readonly bucket: string
+  readonly objectBytes: number
+  readonly random: Seeded
+  readonly count: (event: string) => void
+}
+
+export class Judge {
+  readonly bucket: JudgedBucket
+  /** Those whose loss the testbed can inflict. */
+  readonly claims: readonly Claim[]
+  readonly #testbed: Testbed
+  readonly #options: JudgeOptions
+
+  constructor(testbed: Testbed, options: JudgeOptions) {
+    this.#testbed = testbed
+    this.#options = options
+    this.bucket = new JudgedBucket(testbed, options.random.fork('bucket'), options.bucket, options.objectBytes)
+    this.claims = claims.filter(({ needs }) => testbed[needs] !== undefined)
+  }
+
+  /** The cluster must have noticed every earlier fault, or `status` could not know of it. */
+  async test(claim: Claim): Promise<void> {
+    const [testbed, bucket, { random, count }] = [this.#testbed, this.bucket, this.#options]
+    const status = await testbed.store.admin.status()
+    const promise = claim.promise(status, testbed.nowMs())
+    if (promise === undefined && claim.isHarmless !== true) return count('losses that status did not call protected')
+    const judge: Trial['judge'] = async (result, required) => {
+      const hasSucceeded = await judgeResult(result, required)
+      if (!hasSucceeded) count('commands that admitted a loss')
+      return hasSucceeded
+    }
+    await claim.test({ testbed, bucket, random, status, promise, judge })
+    count(`tests of ${claim.loss}${promise === undefined ? ' without a promise' : ''}`)
+  }
+}

@@ -1,0 +1,98 @@
+/** A wrong delete or overwrite, and the `revert` that undoes it. */
+
+import { limits } from '../../model/limits.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import type { Facts } from '../archive/model.ts'
+import { folders } from './bucket.ts'
+import { delay, type Trial } from './trial.ts'
+
+interface Mistake {
+  readonly what: string
+  commit(keys: readonly string[]): Promise<void>
+  /** True if something that outranks undo may need its space. */
+  mayDisplace(keys: readonly string[]): boolean
+}
+
+/** A time of the cluster that is before every later change. */
+async function timeBefore(store: Store, bucket: string): Promise<number> {
+  const nowMs = async (): Promise<number> => (await store.admin.undo.get(bucket)).timeMs
+  const atMs = await nowMs()
+  for (let laterMs = atMs; laterMs <= atMs; ) laterMs = await nowMs()
+  return atMs
+}
+
+/** The time in the command that a `MASS_DELETE` offers, or 0. */
+async function advisedTime(store: Store, bucket: string): Promise<number> {
+  const { codes, notices } = await store.admin.status()
+  const text = [...codes, ...notices].flatMap(({ code, summary }) => (code === 'MASS_DELETE' ? summary : [])).join()
+  return Date.parse(new RegExp(`holdfast revert ${bucket} --at ([\\dT:.-]+Z)`).exec(text)?.[1] ?? '') || 0
+}
+
+function differenceOf(found: Facts, wanted: Facts): string | undefined {
+  const wrong = Object.keys({ ...found, ...wanted }).filter((key) => found[key] !== wanted[key])
+  const [key] = wrong
+  return key && `${wrong.length} keys differ: ${key} is ${found[key] ?? 'absent'}, not ${wanted[key] ?? 'absent'}`
+}
+
+async function commitAndRevert(trial: Trial, mistake: Mistake): Promise<void> {
+  const { testbed, bucket, random } = trial
+  const { store } = testbed
+  const before = await bucket.list()
+  const unexpected = bucket.compare(before)
+  if (unexpected !== undefined) throw new Error(`before ${mistake.what}, ${unexpected}`)
+  const prefix = random.chance(0.5) ? '' : random.pick(folders)
+  const keys = Object.keys(before).filter((key) => key.startsWith(prefix))
+  if (keys.length === 0) return
+  const beforeMs = await timeBefore(store, bucket.name)
+  await mistake.commit(keys)
+  await delay(trial)
+  // An earlier time is that of an earlier mistake.
+  const atMs = Math.max(beforeMs, await advisedTime(store, bucket.name))
+  const failure = await bucket.change(before, () => testbed.revert(bucket.name, prefix, atMs))
+  if (failure !== undefined) await bucket.accept()
+  const horizonMs = (await store.admin.undo.get(bucket.name)).buckets[0]?.horizonMs ?? 0
+  const isExcused = (testbed.hasOtherWriters || mistake.mayDisplace(keys)) && horizonMs > atMs
+  const command = `the revert of ${mistake.what} of ${keys.length} objects`
+  const difference = async (): Promise<string | undefined> => differenceOf(await bucket.read(), before)
+  await trial.judge({ command, failure, difference }, isExcused ? undefined : trial.promise)
+}
+
+/** Only the last replica of live data outranks it. */
+export function wrongDelete(trial: Trial): Promise<void> {
+  const { bucket, status } = trial
+  return commitAndRevert(trial, {
+    what: 'a delete',
+    commit: (keys) => bucket.remove(keys),
+    mayDisplace: () => status.chunks.lastCopy > 0,
+  })
+}
+
+/** Its own puts outrank what they replace, but only if they would fail otherwise. */
+export function wrongOverwrite(trial: Trial): Promise<void> {
+  const { bucket, status } = trial
+  const disks = status.nodes.flatMap((node) => node.disks).filter(({ state }) => state === 'ok')
+  // A disk without room for the largest chunk counts as full.
+  const roomBytes = Math.min(...disks.map(({ freeForNewBytes }) => freeForNewBytes)) - limits.chunkBytesMax
+  return commitAndRevert(trial, {
+    what: 'an overwrite',
+    commit: async (keys) => {
+      for (const key of keys) await bucket.put(key)
+    },
+    mayDisplace: ({ length }) => status.chunks.degraded > 0 || length * bucket.objectBytes > roomBytes,
+  })
+}
+
+/** "Can lose" does not cover kept data, so the revert may fail. It must not put back an object that cannot be read. */
+export async function wrongDeleteThenDisks(trial: Trial, count: number): Promise<void> {
+  const { bucket, testbed } = trial
+  let repair: (() => Promise<void>) | undefined
+  const commit = async (keys: readonly string[]): Promise<void> => {
+    await bucket.remove(keys)
+    await delay(trial)
+    const now = (await testbed.store.admin.status()).tolerance?.data.disks ?? 0
+    repair = await testbed.loseDisks?.(Math.min(count, now))
+  }
+  const mistake = { what: 'a delete and a lost disk', commit, mayDisplace: () => true }
+  await commitAndRevert({ ...trial, promise: undefined }, mistake)
+  await repair?.()
+}

@@ -1,0 +1,74 @@
+/** Runs `holdfast export` again and again into one directory, also from disks with a damaged or an old journal. */
+
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { backupFolderName } from '../../src/server/backups/names.ts'
+import { type ExportRun, type ExportSource, withDamagedMiddle } from '../../src/sim/claims/testbed.ts'
+import { contentTypeOf } from '../../src/sim/undo/past.ts'
+import { runCli } from '../support/processes.ts'
+import { untilJournaled } from '../support/server/journal.ts'
+import type { TestMachine } from '../support/server/machines.ts'
+import type { Cluster } from './cluster.ts'
+import { pathsIn } from './watch.ts'
+
+type Files = ReadonlyMap<string, Uint8Array>
+
+/** The backups and journals of a disk, without those that its server prunes meanwhile. */
+function backupsOf(disk: string): Files {
+  const folder = join(disk, backupFolderName)
+  const files = new Map<string, Uint8Array>()
+  for (const path of pathsIn(folder, /\.hf[bj]$/)) {
+    try {
+      files.set(relative(folder, path), readFileSync(path))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    }
+  }
+  return files
+}
+
+export class RepeatedExport {
+  readonly #cluster: Cluster
+  readonly #root: string
+  /** By disk. */
+  readonly #earlier = new Map<string, Files>()
+
+  constructor(cluster: Cluster, root: string) {
+    this.#cluster = cluster
+    this.#root = root
+  }
+
+  /** From now on, `an old journal` is the present one. */
+  async keepJournals(): Promise<void> {
+    await untilJournaled(this.#cluster.machines[0]!)
+    for (const disk of this.#cluster.disks) this.#earlier.set(disk, backupsOf(disk))
+  }
+
+  /** Every source but `all disks` has only the disks of `machine`. */
+  async run(bucket: string, source: ExportSource, machine: TestMachine): Promise<ExportRun> {
+    const [cluster, into] = [this.#cluster, join(this.#root, 'files')]
+    const disks = (source === 'all disks' ? cluster.disks : cluster.disksOf(machine)).map((disk, at) =>
+      this.#viewOf(disk, source, join(this.#root, `disk-${at}`)),
+    )
+    const key = ['--master-key-file', join(machine.dir, 'security/master.key')]
+    const { code, stderr } = await runCli(['export', bucket, '--disk', ...disks, '--into', into, ...key, '--scratch', cluster.root])
+    if (code !== 0) return { failure: stderr, files: {} }
+    const folder = join(into, bucket)
+    const paths = readdirSync(folder).flatMap((name) => pathsIn(join(folder, name), /./))
+    const contents = paths.map((path) => [relative(folder, path), contentTypeOf(readFileSync(path))] as const)
+    return { failure: undefined, files: Object.fromEntries(contents) }
+  }
+
+  /** A directory with links to the disk's data, and with other backups and journals. */
+  #viewOf(disk: string, source: ExportSource, view: string): string {
+    if (source === 'all disks' || source === 'one machine') return disk
+    rmSync(view, { recursive: true, force: true })
+    mkdirSync(join(view, backupFolderName), { recursive: true })
+    for (const name of readdirSync(disk)) if (name !== backupFolderName) symlinkSync(join(disk, name), join(view, name))
+    for (const [name, bytes] of source === 'an old journal' ? (this.#earlier.get(disk) ?? []) : backupsOf(disk)) {
+      const isDamaged = source === 'a damaged journal' && name.endsWith('.hfj')
+      writeFileSync(join(view, backupFolderName, name), isDamaged ? withDamagedMiddle(bytes) : bytes)
+    }
+    return view
+  }
+}

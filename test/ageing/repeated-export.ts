@@ -9,7 +9,7 @@ import { runCli } from '../support/processes.ts'
 import { untilJournaled } from '../support/server/journal.ts'
 import type { TestMachine } from '../support/server/machines.ts'
 import type { Cluster } from './cluster.ts'
-import { pathsIn } from './watch.ts'
+import { ignoreMissing, pathsIn } from './watch.ts'
 
 type Files = ReadonlyMap<string, Uint8Array>
 
@@ -21,7 +21,7 @@ function backupsOf(disk: string): Files {
     try {
       files.set(relative(folder, path), readFileSync(path))
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+      ignoreMissing(error)
     }
   }
   return files
@@ -51,7 +51,17 @@ export class RepeatedExport {
       this.#viewOf(disk, source, join(this.#root, `disk-${at}`)),
     )
     const key = ['--master-key-file', join(machine.dir, 'security/master.key')]
-    const { code, stderr } = await runCli(['export', bucket, '--disk', ...disks, '--into', into, ...key, '--scratch', cluster.root])
+    const { code, stderr } = await runCli([
+      'export',
+      bucket,
+      '--disk',
+      ...disks,
+      '--into',
+      into,
+      ...key,
+      '--scratch',
+      cluster.root,
+    ])
     if (code !== 0) return { failure: stderr, files: {} }
     const folder = join(into, bucket)
     const paths = readdirSync(folder).flatMap((name) => pathsIn(join(folder, name), /./))

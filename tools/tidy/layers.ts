@@ -56,9 +56,19 @@ export const layers: Readonly<Record<string, Layer>> = {
     ],
   },
   sim: {
-    folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk', 'replication', 'server', 'archive', 'export',
-      // The judge of claims reads these verdicts as the command line gives them.
-      'cli/summary/protection.ts', 'cli/data/rewind/totals.ts'],
+    folders: [
+      ...ground,
+      'config/types.ts',
+      'meta',
+      'storage',
+      'sdk',
+      'replication',
+      'server',
+      'archive',
+      'export',
+      // The judge of claims must read the very lines that `status` prints.
+      'cli/summary/protection.ts',
+    ],
     packages: [],
   },
   export: { folders: [...ground, 'meta', 'storage', 'sdk', 'server', 'archive'], packages: [] },

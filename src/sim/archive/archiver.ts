@@ -54,7 +54,13 @@ export function openFiles(env: ArchiveEnv, s3: MemoryS3, access: ArchiveAccess, 
 }
 
 /** It runs beside the meta node with this index, and reads its master keys. */
-export function archiverHost(site: ArchivedSite, index: number, s3: MemoryS3, crypto: Crypto, disks?: Disks): ClientHost {
+export function archiverHost(
+  site: ArchivedSite,
+  index: number,
+  s3: MemoryS3,
+  crypto: Crypto,
+  disks?: Disks,
+): ClientHost {
   const scratch = { cache: new MemoryScratch(), work: new MemoryScratch() }
   const random = site.random.fork('scratch')
   return new ClientHost(site, `${site.prefix}a${index + 1}`, (own, host) => {

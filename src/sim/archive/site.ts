@@ -162,11 +162,21 @@ export class Site implements SimContext {
 export async function restoreInto(
   env: ArchiveEnv,
   site: Site,
-  from: { readonly archive: Archive; readonly point: Point; readonly points: readonly Point[]; readonly signal: AbortSignal },
+  from: {
+    readonly archive: Archive
+    readonly point: Point
+    readonly points: readonly Point[]
+    readonly signal: AbortSignal
+  },
 ): Promise<string | undefined> {
   for (const meta of site.metas) {
     meta.host.alive = true
-    await restorePoint(env, meta.stores(env.entropy), { ...from, node: meta.host.id, addresses: site.meta, replicas: 1 })
+    await restorePoint(env, meta.stores(env.entropy), {
+      ...from,
+      node: meta.host.id,
+      addresses: site.meta,
+      replicas: 1,
+    })
   }
   await site.start()
   return (await refillPoint(env, { ...from, store: site.store }))?.cause

@@ -42,7 +42,10 @@ export class JudgedBucket {
 
   async put(key: string): Promise<void> {
     const random = this.#random
-    const bytes = this.#filler.slice(0, random.chance(0.1) ? 100 : Math.floor(random.between(0.5, 1) * this.objectBytes))
+    const bytes = this.#filler.slice(
+      0,
+      random.chance(0.1) ? 100 : Math.floor(random.between(0.5, 1) * this.objectBytes),
+    )
     bytes.set(random.bytes(8))
     const contentType = contentTypeOf(bytes)
     const put = (): Promise<unknown> => this.#testbed.store.put(this.name, key, bytes, { contentType })

@@ -72,7 +72,13 @@ export const claims: readonly Claim[] = [
     },
   },
   { loss: 'wrong deletes', needs: 'revert', promise: line('a wrong delete'), isHarmless: true, test: wrongDelete },
-  { loss: 'wrong overwrites', needs: 'revert', promise: line('a wrong delete'), isHarmless: true, test: wrongOverwrite },
+  {
+    loss: 'wrong overwrites',
+    needs: 'revert',
+    promise: line('a wrong delete'),
+    isHarmless: true,
+    test: wrongOverwrite,
+  },
   {
     loss: 'wrong deletes before a lost disk',
     needs: 'loseDisks',

@@ -10,7 +10,8 @@ import { SimDirectory } from '../world/directories.ts'
 import { type ExportRun, type ExportSource, withDamagedMiddle } from './testbed.ts'
 
 function damageJournal({ backups }: SimDirectory): void {
-  for (const name of backups.names) if (name.endsWith('.hfj')) backups.replace(name, withDamagedMiddle(backups.peekWhole(name)))
+  for (const name of backups.names)
+    if (name.endsWith('.hfj')) backups.replace(name, withDamagedMiddle(backups.peekWhole(name)))
 }
 
 export class SimExports {
@@ -36,7 +37,9 @@ export class SimExports {
   /** Every source but `all disks` has only the disks of `machine`. */
   async run(bucket: string, source: ExportSource, machine: SimServer): Promise<ExportRun> {
     const context = this.#context
-    const working = (source === 'all disks' ? this.#servers : [machine]).flatMap(({ disks }) => disks.filter((disk) => !disk.isDead))
+    const working = (source === 'all disks' ? this.#servers : [machine]).flatMap(({ disks }) =>
+      disks.filter((disk) => !disk.isDead),
+    )
     const disks = working.map(({ directory }) => directory.copy())
     for (const disk of disks) {
       if (source === 'a damaged journal') damageJournal(disk)
@@ -44,7 +47,10 @@ export class SimExports {
     }
     context.tell(`export from ${source}`)
     try {
-      const { files, failures, coverage, isComplete } = await exportDisks({ ...context.env(bystander('export')), crypto: context.crypto }, disks)
+      const { files, failures, coverage, isComplete } = await exportDisks(
+        { ...context.env(bystander('export')), crypto: context.crypto },
+        disks,
+      )
       const own = [...files].filter(([name]) => name.startsWith(`${bucket}/`))
       const contents = own.map(([name, bytes]) => [name.slice(bucket.length + 1), contentTypeOf(bytes)] as const)
       const failure = isComplete ? undefined : (failures[0]?.reason ?? JSON.stringify(coverage))

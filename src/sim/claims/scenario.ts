@@ -175,7 +175,12 @@ export class ClaimsScenario extends SimRun implements RecoveryContext {
 
   protected summary(): RunSummary {
     const counts = describeCounts(Object.keys(this.#counts).sort(), this.#counts)
-    return { operations: this.#plan.rounds.length, applied: 0, plan: `${this.#steps.join(', ')}; ${counts}`, volumeRecoveries: 0 }
+    return {
+      operations: this.#plan.rounds.length,
+      applied: 0,
+      plan: `${this.#steps.join(', ')}; ${counts}`,
+      volumeRecoveries: 0,
+    }
   }
 
   protected failure(cause: Error): Error {

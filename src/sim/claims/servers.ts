@@ -1,6 +1,5 @@
 /** The judge's testbed in the simulator: machines that run the code of `holdfast server`, and an operator. */
 
-import { withStep, noTotals } from '../../cli/data/rewind/totals.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -79,16 +78,13 @@ export class Servers implements Testbed {
     const { rewind } = this.store
     this.#context.tell(`revert ${bucket}/${prefix}`)
     const point = await rewind.begin(bucket, { at, prefix })
-    let [totals, after, warning] = [noTotals, undefined as string | undefined, undefined as string | undefined]
+    let [failure, after]: (string | undefined)[] = []
     do {
-      const step = await rewind.step(point, { after, limit: 20 })
-      totals = withStep(totals, step)
-      warning ??= step.warning
-      after = step.next
+      const { isComplete, loss, outcomes, next } = await rewind.step(point, { after, limit: 20 })
+      if (!isComplete) failure = JSON.stringify(loss ?? outcomes.find(({ action }) => action !== 'restore') ?? {})
+      after = next
     } while (after !== undefined)
-    const left = totals.changed + totals.unknown + totals.failed
-    if (Object.values(totals).every((count) => count === 0)) return 'nothing was found'
-    return left > 0 ? `${left} keys were left` : warning
+    return failure
   }
 
   async loseDisks(count: number): Promise<Repair> {

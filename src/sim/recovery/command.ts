@@ -127,12 +127,7 @@ export class ServerCommand {
     }
   }
 
-  #partsOf(
-    ports: ServerPorts,
-    enrollment: Enrollment,
-    plan: DiskPlan,
-    machine: () => Machine,
-  ): MachineParts {
+  #partsOf(ports: ServerPorts, enrollment: Enrollment, plan: DiskPlan, machine: () => Machine): MachineParts {
     const { env, data, supervisor } = ports
     const { say } = this.#place
     const member = new Member(data, supervisor, say, async () => ports.backupDisks)
@@ -170,7 +165,12 @@ export class ServerCommand {
         watch: ({ onDeath }) => void (supervisor.onDeath = onDeath),
         checkCertificate: async () => {},
         startStorage: (id, acceptsEmpty) =>
-          supervisor.startStorage(id, () => nodes.get(id) ?? [], () => enrollment.assignment, acceptsEmpty),
+          supervisor.startStorage(
+            id,
+            () => nodes.get(id) ?? [],
+            () => enrollment.assignment,
+            acceptsEmpty,
+          ),
         stopClients: () => supervisor.stopClients(),
         stopAll: () => supervisor.stopAll(),
       },

@@ -52,15 +52,18 @@ export class ServerDisk {
   async open(env: Env, host: SimProcess, nodeId: string, otherSizes?: Partial<typeof sizes>): Promise<DiskEngine> {
     const { path, files, extents } = this.directory
     const ports = { files: files.port(host), extents: extents.port(host), kv: this.directory.kvPort(host) }
-    return new WatchedEngine(await openReopeningDisk({ ...env, ...ports }, { path, nodeId, ...sizes, ...otherSizes, scrub }), {
-      committing: () => [],
-      committed: ({ id, length }) => this.chunks.set(id, length),
-      deleting: (ids) => {
-        env.log.debug('chunks deleted', { path, ids: ids.join(' ') })
-        for (const id of ids) this.chunks.delete(id)
+    return new WatchedEngine(
+      await openReopeningDisk({ ...env, ...ports }, { path, nodeId, ...sizes, ...otherSizes, scrub }),
+      {
+        committing: () => [],
+        committed: ({ id, length }) => this.chunks.set(id, length),
+        deleting: (ids) => {
+          env.log.debug('chunks deleted', { path, ids: ids.join(' ') })
+          for (const id of ids) this.chunks.delete(id)
+        },
+        deletedAll: () => {},
+        foundCorrupt: () => {},
       },
-      deletedAll: () => {},
-      foundCorrupt: () => {},
-    })
+    )
   }
 }

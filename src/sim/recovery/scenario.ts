@@ -11,6 +11,7 @@ import type { Crypto } from '../../ports/security/crypto.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
+import { judgeResult } from '../claims/result.ts'
 import type { SimOptions } from '../cluster/outcome.ts'
 import { bystander, type RunSummary, SimRun } from '../cluster/run.ts'
 import { exportDisks } from '../export/disks.ts'
@@ -92,12 +93,15 @@ export class RecoveryScenario extends SimRun implements RecoveryContext {
   async #export(): Promise<void> {
     await this.sleep(windowMs)
     const disks = this.#servers.flatMap((server) => server.disks.map(({ directory }) => directory.copy()))
-    const { files } = await exportDisks({ ...this.env(bystander('export')), crypto: this.crypto }, disks)
+    const { files, isComplete } = await exportDisks({ ...this.env(bystander('export')), crypto: this.crypto }, disks)
     const wrong = [...this.#oracle.objects.values()].filter(({ key, body }) => {
       const file = files.get(`${bucket}/${key}`)
       return file === undefined || !equalBytes(file, body)
     })
-    if (wrong.length > 0) throw new Error(`an export does not return ${describeObjects(wrong)}`)
+    const lack = wrong.length > 0 ? `it does not return ${describeObjects(wrong)}` : undefined
+    // Chunks of a history that was given up may make it incomplete. Only an object that it lacks counts as a failure here.
+    const failure = isComplete ? undefined : lack
+    await judgeResult({ command: 'an export', failure, difference: async () => lack }, 'the cluster has recovered')
   }
 
   async #create(): Promise<void> {

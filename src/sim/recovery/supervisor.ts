@@ -178,7 +178,9 @@ export class SimSupervisor implements MetaProcess {
       const meta = memberAddresses(assignment())
       client.seeds = meta
       const disks = this.#place.disks.filter(({ directory, isDead }) => !isDead && paths().includes(directory.path))
-      const engines = await Promise.all(disks.map((disk) => disk.open(env, child.host, id, this.#context.tuning?.diskSizes)))
+      const engines = await Promise.all(
+        disks.map((disk) => disk.open(env, child.host, id, this.#context.tuning?.diskSizes)),
+      )
       const times = { heartbeatMs: timers.health.heartbeatMs, metaSilenceMs: timers.health.suspectMs }
       const config = { id, zone, machine, advertise, meta, ...times, acceptsEmpty: acceptsEmpty() }
       const node = createStorageNode(env, engines, config, exit)

@@ -9,6 +9,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
 import type { RewindPoint } from '../../sdk/rewind/types.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import { judgeResult } from '../claims/result.ts'
 
 /** Only keys with this prefix may have a lifecycle rule. */
 export const expiringPrefix = 'tmp/'
@@ -59,18 +60,26 @@ export async function contentsOf(store: Store, bucket: string): Promise<Listing>
   return contents
 }
 
-/** Resolves to the keys that it could not return, with the reason. */
-export async function revertTo(store: Store, point: RewindPoint): Promise<Map<string, string>> {
+interface Reverted {
+  /** The keys that it could not return, with the reason. */
+  readonly left: Map<string, string>
+  /** The command would exit with 0. */
+  readonly isComplete: boolean
+}
+
+export async function revertTo(store: Store, point: RewindPoint): Promise<Reverted> {
   const left = new Map<string, string>()
+  let isComplete = true
   let after: string | undefined
   do {
     // Short pages end among the versions of a key.
-    const { outcomes, next } = await store.rewind.step(point, { deleteNewer: true, after, limit: 7 })
+    const { outcomes, next, ...step } = await store.rewind.step(point, { deleteNewer: true, after, limit: 7 })
     for (const { key, action, code } of outcomes)
       if (action !== 'restore' && action !== 'delete') left.set(key, code ?? action)
+    isComplete &&= step.isComplete
     after = next
   } while (after !== undefined)
-  return left
+  return { left, isComplete }
 }
 
 export class Past {
@@ -130,12 +139,19 @@ export class Past {
   /** Resolves to false if that proved nothing. `into`: the new name of a removed bucket. */
   async revert(store: Store, moment: Moment, into?: string): Promise<boolean> {
     const problem = await this.#problemOf(store, moment, async () => {
-      const left = await revertTo(store, await store.rewind.begin(this.bucket, { at: moment.atMs, into }))
+      const { left, isComplete } = await revertTo(
+        store,
+        await store.rewind.begin(this.bucket, { at: moment.atMs, into }),
+      )
       const failure = [...left].find(([key]) => !key.startsWith(expiringPrefix))
       if (failure !== undefined) return failure.join(' is ')
       const found = await contentsOf(store, into ?? this.bucket)
       const wanted = [...moment.listing].filter(([key]) => found.has(key) || !key.startsWith(expiringPrefix))
-      return difference(found, new Map(wanted))
+      const wrong = difference(found, new Map(wanted))
+      // The horizon excuses a loss, but not a report of success.
+      if (isComplete)
+        await judgeResult({ command: `a revert of ${this.bucket}`, failure, difference: async () => wrong })
+      return wrong
     })
     return this.#judge('a revert', moment, problem)
   }

@@ -49,7 +49,12 @@ export function claims({ cluster, tally, random }: Context): Feature {
     loseMachines,
     exportDisks: (bucket, source) => exports.run(bucket, source, dice.pick(cluster.running)),
   }
-  const judge = new Judge(testbed, { bucket: 'claims', objectBytes: 8000, random: dice, count: (one) => tally.count(one) })
+  const judge = new Judge(testbed, {
+    bucket: 'claims',
+    objectBytes: 8000,
+    random: dice,
+    count: (one) => tally.count(one),
+  })
   const { bucket } = judge
   const ofExport = judge.claims.find(({ needs }) => needs === 'exportDisks') as Claim
   const others = judge.claims.filter((claim) => claim !== ofExport)

@@ -1,0 +1,52 @@
+/** The judge of claims: its rule for results, and the cases in which 0.6.0 promised more than it kept. */
+
+import { expect } from 'chai'
+import { nodeCrypto } from '../../src/drivers/system/crypto.ts'
+import { StoreError } from '../../src/model/errors.ts'
+import { claims } from '../../src/sim/claims/claims.ts'
+import type { FirstFault } from '../../src/sim/claims/plan.ts'
+import { type CommandResult, judgeResult } from '../../src/sim/claims/result.ts'
+import { ClaimsScenario } from '../../src/sim/claims/scenario.ts'
+import { turns } from '../../tools/turns.ts'
+
+describe('sim: the rule for results', () => {
+  const verdict = (result: Partial<CommandResult>, promise?: string): Promise<unknown> =>
+    judgeResult({ command: 'it', failure: undefined, difference: async () => undefined, ...result }, promise).catch(
+      String,
+    )
+
+  it('accepts a failure only if nothing was promised', async () => {
+    expect(await verdict({ failure: 'no space' })).to.equal(false)
+    expect(await verdict({ failure: 'no space' }, 'yes')).to.equal('Error: status said "yes", but it failed: no space')
+  })
+
+  it('accepts a success only if the result equals the model and reads', async () => {
+    expect(await verdict({})).to.equal(true)
+    expect(await verdict({ difference: async () => 'a is absent' })).to.equal(
+      'Error: it reported success, and a is absent',
+    )
+    const unreadable = (): Promise<never> => Promise.reject(new StoreError('DATA_LOST', 'a has no replica'))
+    expect(await verdict({ difference: unreadable })).to.equal('Error: it reported success, and a has no replica')
+  })
+})
+
+describe('sim: claims', function () {
+  this.timeout(120_000)
+
+  /** One round on three machines with two disks each. Resolves to its steps and counts. */
+  async function run(loss: string, percent: number, roomMiB: number, fault: FirstFault = 'none'): Promise<string> {
+    const round = { changes: 2, fault, waitMs: 0, claim: claims.find((claim) => claim.loss === loss)! }
+    const plan = { disks: [2, 2, 2], percent, roomMiB, backupMs: 3_600_000, rounds: [round] }
+    return (await new ClaimsScenario({ turns, seed: 1, chaosMs: 0, healMs: 0 }, nodeCrypto, plan).run()).plan
+  }
+
+  it('gets an error from an export whose journal is old or damaged', async () => {
+    expect(await run('bare disks', 65, 1000)).to.match(/; 2 commands that admitted a loss, 1 tests of bare disks$/)
+  })
+
+  it('gets an error from a revert whose own overwrite has taken the space of undo', async () => {
+    expect(await run('wrong overwrites', 90, 10)).to.match(
+      /; 1 commands that admitted a loss, 1 tests of wrong overwrites$/,
+    )
+  })
+})

@@ -3,12 +3,15 @@
 /** Changes or objects that are known to exist, and that the exported metadata lacks. */
 export interface Gap {
   /**
-   * `journal`, `damage`, `backup` and `mark`: a disk shows later changes. `point`: a later point cannot be read. `bucket`: the
+   * `journal`, `damage`, `backup` and `mark`: a disk shows later changes. `disk`: the journal may have gone on
+   * on a disk that was not given. `point`: a later point cannot be read. `bucket`: the
    * archive leaves it out. `earlier-run`: the target has the result of later metadata.
    */
-  readonly kind: 'journal' | 'damage' | 'backup' | 'mark' | 'point' | 'bucket' | 'earlier-run'
+  readonly kind: 'journal' | 'damage' | 'backup' | 'mark' | 'disk' | 'point' | 'bucket' | 'earlier-run'
   readonly problem: string
   readonly advice: string
+  /** The entry that the cluster is known to have reached. */
+  readonly index?: number
 }
 
 export interface Unnamed {

@@ -8,7 +8,7 @@ import type { ChunkId } from '../model/ids.ts'
 import type { Kv, KvEntry, KvRange, KvSpan } from '../ports/kv.ts'
 import type { Batches, Table } from '../archive/types.ts'
 
-const prefixes = { copies: 0xf0, failed: 0xf1, listed: 0xf2, failedEarlier: 0xf3 } as const
+const prefixes = { copies: 0xf0, failed: 0xf1, listed: 0xf2, failedEarlier: 0xf3, current: 0xf4 } as const
 type Named = Exclude<keyof typeof prefixes, 'copies'>
 const batchEntries = 512
 

@@ -1,10 +1,10 @@
 /** Exports from an archive: parts, encryption, rotated keys, odd names and damaged packs. */
 
 import { expect } from 'chai'
-import { choosePoint } from '../../src/archive/store/choose-point.ts'
+import { choosePoint, passedPoints } from '../../src/archive/store/choose-point.ts'
 import { openArchive } from '../../src/archive/store/open.ts'
 import { nodeCrypto } from '../../src/drivers/system/crypto.ts'
-import { archiveSource } from '../../src/export/archive-source.ts'
+import { archiveSource, gapsOfPoint } from '../../src/export/archive-source.ts'
 import { identityCompressor } from '../../src/sim/archive/fakes.ts'
 import { type Exported, exportToMemory, simScratch } from '../../src/sim/export/disks.ts'
 import { type GetCluster, onArchive } from '../archive/get/kit.ts'
@@ -16,9 +16,10 @@ async function exportOf(cluster: GetCluster, masterKey: Uint8Array, id?: string,
   const env = { ...cluster.process({ tls: true }), crypto: nodeCrypto, compressor: identityCompressor }
   const archive = openArchive(env, { files: cluster.archived, masterKeys: [masterKey] })
   const list = await archive.points()
+  const point = choosePoint(list, id)
   return exportToMemory(
     env,
-    archiveSource(archive, list, choosePoint(list, id)),
+    archiveSource(archive, list, point, gapsOfPoint(point, passedPoints(list, point, id), point.image.excluded)),
     await simScratch().open('scratch'),
     wanted,
   )
@@ -72,6 +73,23 @@ describe('export: an archive', () => {
       )
       const { files } = await exportOf(cluster, oldKey, undefined, ['photos/b.', 'photos/b', 'photos/a/'])
       expect([...files.keys()]).to.have.members(['photos/a/b', 'photos/b', 'photos/b.c'])
+    }),
+  )
+
+  it(
+    'is incomplete after it has passed over a damaged point, and so is "archive get", unless the point was named',
+    onArchive(async (cluster) => {
+      await cluster.admin.put('photos', 'first', 'x')
+      const first = await cluster.point()
+      await cluster.admin.put('photos', 'second', 'x')
+      const second = await cluster.point()
+      expect((await exportOf(cluster, oldKey)).isComplete).to.equal(true)
+      for (const [name, { bytes }] of cluster.archived.stored)
+        if (name.startsWith(`points/${second.id}`)) bytes[bytes.length - 1]! ^= 1
+      const { files, isComplete } = await exportOf(cluster, oldKey)
+      expect([files.size, isComplete, (await exportOf(cluster, oldKey, first.id)).isComplete]).to.eql([1, false, true])
+      expect((await cluster.get('photos', 'back')).passedPoints).to.eql([second.id])
+      expect((await cluster.get('photos', 'named', first.id)).passedPoints).to.eql([])
     }),
   )
 

@@ -4,12 +4,15 @@ import { createHash } from 'node:crypto'
 import { lstatSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import type { Coverage } from '../../src/export/coverage.ts'
 import type { Failure, Totals } from '../../src/export/run/run.ts'
 import type { Origin } from '../../src/main/export/sources.ts'
 import type { ListedFile } from '../../src/main/export/target/list.ts'
 import { spawnCli } from './processes.ts'
 
-export interface ExportResult extends Origin, Totals {
+export interface ExportResult extends Origin, Totals, Coverage {
+  readonly complete: boolean
+  readonly outdated: number
   readonly renamed: number
   readonly warnings: string[]
   readonly failures: Failure[]
@@ -34,7 +37,7 @@ export function listOf(root: string): ListedFile[] {
 
 /** The bytes of the file that the list gives for each `BUCKET/KEY`. */
 export function filesOf(root: string): Map<string, Buffer> {
-  const files = listOf(root).filter(({ file }) => file !== undefined)
+  const files = listOf(root).filter(({ file, outdated }) => file !== undefined && outdated !== true)
   const bytesOf = (file: string): Buffer => (file.endsWith('/') ? Buffer.alloc(0) : readFileSync(join(root, file)))
   return new Map(files.map(({ bucket, key, file }) => [`${bucket}/${key}`, bytesOf(file)]))
 }

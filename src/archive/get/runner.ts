@@ -7,7 +7,7 @@ import { quote, volumesBucket } from '../../model/names.ts'
 import type { JobRun, JobRunner } from '../../replication/jobs/types.ts'
 import { bucketIn } from '../image/records.ts'
 import type { ArchiverPorts } from '../job/ports.ts'
-import { choosePoint } from '../store/choose-point.ts'
+import { choosePoint, passedPoints } from '../store/choose-point.ts'
 import { openArchive } from '../store/open.ts'
 import type { Point } from '../types.ts'
 import { BucketSource } from './bucket.ts'
@@ -47,7 +47,8 @@ async function bringBack(ports: ArchiverPorts, run: JobRun, progress: GetProgres
   })
   const list = await archive.points()
   const point = choosePoint(list, progress.state.point ?? spec.point, true)
-  if (progress.state.point === undefined) await progress.save({ point: point.id })
+  if (progress.state.point === undefined)
+    await progress.save({ point: point.id, passedPoints: passedPoints(list, point, spec.point).slice(0, 16) })
   const content = await PointContent.open(ports.env, {
     archive,
     table: archive.table(point.records),

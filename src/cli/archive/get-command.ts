@@ -84,7 +84,7 @@ async function get(run: Run, into: string, spec: GetSpec): Promise<void> {
   const { jobs } = run.store.admin
   await start(run, into, spec)
   const job = await follow(run, into)
-  const { failure, found } = getStateOf(job)
+  const { failure, found, passedPoints = [] } = getStateOf(job)
   const missing: { key: string; versionId: string; reason: string }[] = []
   for await (const { key, versionId, reason } of jobs.notes(job, 'parked', run.limits)) {
     missing.push({ key, versionId, reason })
@@ -103,9 +103,13 @@ async function get(run: Run, into: string, spec: GetSpec): Promise<void> {
     `Brought ${plural(items, noun)} (${showBytes(bytes)}) of point ${point}, ${showTime(timeMs)}, into ${kind} ${into}.`,
   ]
   if (kind === 'bucket') lines.push('The bucket has no owner, policy or lifecycle rules.')
-  run.result({ kind, into, point, timeMs, items, bytes, missingItems, missing }, lines.join('\n'))
+  run.result({ kind, into, point, timeMs, items, bytes, missingItems, missing, passedPoints }, lines.join('\n'))
   if (missingItems > 0) {
     throw new StoreError('DATA_LOST', `${plural(missingItems, noun)} did not arrive: try another point`)
+  }
+  if (passedPoints.length > 0) {
+    const problem = `the changes after point ${point} did not arrive, because ${plural(passedPoints.length, 'later point')} cannot be read`
+    throw new StoreError('DATA_LOST', `${problem} (${passedPoints.join(', ')}): try another archive, if you have one`)
   }
 }
 

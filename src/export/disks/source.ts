@@ -23,12 +23,12 @@ import { formatChunkId } from '../../model/ids.ts'
 import type { Kv } from '../../ports/kv.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
 import { chunkMemory } from '../chunk-memory.ts'
-import type { Coverage } from '../coverage.ts'
+import type { Coverage, Gap } from '../coverage.ts'
 import type { BareDisk, ChunkSource, ExportEnv } from '../types.ts'
 import { Catalog } from './catalog.ts'
 import { CopyReader, matchesRoot, type Salvaged } from './copies.ts'
 import { DiskSearch } from './search.ts'
-import type { LoadedState } from './state.ts'
+import { addDisksAdvice, type LoadedState } from './state.ts'
 import { decodeBlocks, stripeOf } from './stripes.ts'
 import { countUnnamed } from './unnamed.ts'
 
@@ -36,7 +36,7 @@ import { countUnnamed } from './unnamed.ts'
 const indexesAtOnce = 4
 const logsAtOnce = 16
 
-type State = Pick<LoadedState, 'kv' | 'gaps' | 'later'>
+type State = Pick<LoadedState, 'kv' | 'gaps' | 'later' | 'journalDisks'>
 
 export class DiskSource implements ChunkSource {
   readonly #env: ExportEnv
@@ -139,13 +139,16 @@ export class DiskSource implements ChunkSource {
   }
 
   async coverage(): Promise<Coverage> {
-    const otherDisks: string[] = []
-    for await (const { value } of this.#kv.iterate({ gte: keys.disk(0), lt: prefixEnd('k') })) {
-      const disk = decode(diskRecord, value)
-      if (!disk.removed && !this.#isGiven(disk)) otherDisks.push(this.#describe(disk))
-    }
+    const known: DiskRecord[] = []
+    for await (const { value } of this.#kv.iterate({ gte: keys.disk(0), lt: prefixEnd('k') }))
+      known.push(decode(diskRecord, value))
+    const absent = known.filter((disk) => !disk.removed && !this.#isGiven(disk))
     const { gaps, later } = this.#state
-    return { gaps, unnamed: await countUnnamed(this.#kv, this.#catalog, later), otherDisks: otherDisks.sort() }
+    return {
+      gaps: [...gaps, ...(later === 'unwanted' ? [] : this.#gapsOfMachines(known, absent))],
+      unnamed: await countUnnamed(this.#kv, this.#catalog, later),
+      otherDisks: absent.map((disk) => this.#describe(disk)).sort(),
+    }
   }
 
   async close(): Promise<void> {
@@ -156,10 +159,25 @@ export class DiskSource implements ChunkSource {
     return this.#disks.some(({ diskId }) => diskId === id)
   }
 
+  /** A machine moves its journal away from a disk that is absent, and that disk then shows nothing of the later changes. */
+  #gapsOfMachines(known: readonly DiskRecord[], absent: readonly DiskRecord[]): Gap[] {
+    const withJournal = this.#disks.filter(({ disk }) => this.#state.journalDisks.includes(disk.backups.path))
+    const owners = known
+      .filter(({ id }) => withJournal.some(({ diskId }) => diskId === id))
+      .map((disk) => this.#ownerOf(disk))
+    const lacking = new Set(absent.filter(({ state }) => state !== 'failed').map((disk) => this.#ownerOf(disk)))
+    if (owners[0] === undefined || owners.some((owner) => !lacking.has(owner))) return []
+    const problem = `${owners[0]} has disks that were not given, and its journal may go on there`
+    return [{ kind: 'disk', problem, advice: addDisksAdvice }]
+  }
+
+  #ownerOf({ node }: DiskRecord): string {
+    const machine = recordsOf(this.#kv).get(keys.node(node), nodeRecord)?.machine
+    return machine === undefined ? `node ${node}` : `machine ${machine}`
+  }
+
   #describe(disk: DiskRecord): string {
-    const machine = recordsOf(this.#kv).get(keys.node(disk.node), nodeRecord)?.machine
-    const owner = machine === undefined ? `node ${disk.node}` : `machine ${machine}`
-    return `${disk.path || `disk ${disk.id}`} of ${owner}${disk.serial ? ` (serial ${disk.serial})` : ''}`
+    return `${disk.path || `disk ${disk.id}`} of ${this.#ownerOf(disk)}${disk.serial ? ` (serial ${disk.serial})` : ''}`
   }
 
   #isStored(chunk: PageChunk): boolean {

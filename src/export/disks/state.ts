@@ -14,7 +14,13 @@ import type { BackupDisk } from '../../server/backups/disk.ts'
 import { type FileBatch, readJournalFile } from '../../server/journal/file.ts'
 import { StoredJournal } from '../../server/journal/stored.ts'
 import { FurthestState, type NamedSource } from '../../server/restore/furthest-state.ts'
-import { describeTrace, findTraces, type HistoryTrace, laterThan } from '../../server/restore/later-changes.ts'
+import {
+  describeTrace,
+  findTraces,
+  firstOfEachKind,
+  type HistoryTrace,
+  laterThan,
+} from '../../server/restore/later-changes.ts'
 import { checkOneCluster, doing, faultOf, type Survey, surveyDisks } from '../../server/restore/survey.ts'
 import type { Gap } from '../coverage.ts'
 import { tableOf } from '../scratch.ts'
@@ -23,6 +29,8 @@ import type { LaterChanges } from './unnamed.ts'
 
 /** A running server may prune a backup between its verification and its load. */
 const attemptsMax = 3
+
+export const addDisksAdvice = 'add the other disks of the machines that ran a meta node, and repeat the command'
 
 export interface StateOptions {
   /** The replay ends at the last checkpoint up to this time. */
@@ -48,6 +56,8 @@ export interface LoadedState {
   /** The wanted changes that the disks prove, and the state lacks. */
   readonly gaps: readonly Gap[]
   readonly later: LaterChanges
+  /** The paths of the disks with a journal of this cluster incarnation. */
+  readonly journalDisks: readonly string[]
 }
 
 /** A journal without the batches after its `end`. */
@@ -143,13 +153,15 @@ async function reaches(kv: Kv, journals: readonly StoredJournal[], atMs: number)
   return false
 }
 
-/** One for each kind, because every disk has a mark and may have several backups. */
 function gapsOf(later: readonly HistoryTrace[], { named }: StateOptions): Gap[] {
   const source = named === undefined ? '' : 'leave out --backup if the disks have their own backups. Otherwise '
-  const advice = `${source}add the other disks of the machines that ran a meta node, and repeat the command`
-  return later
-    .filter((trace) => trace === later.find(({ kind }) => kind === trace.kind))
-    .map((trace) => ({ kind: trace.kind, problem: describeTrace(trace), advice }))
+  const advice = source + addDisksAdvice
+  return firstOfEachKind(later).map((trace) => ({
+    kind: trace.kind,
+    problem: describeTrace(trace),
+    index: trace.index,
+    advice,
+  }))
 }
 
 /** A stop in good order counts only at the very end of the state, because the server may have started again. */
@@ -205,6 +217,7 @@ async function load(
     objects: applied.objects,
     file,
     gaps,
+    journalDisks: own.map(({ disk }) => disk.path),
     later: isReached ? 'unwanted' : gaps.length > 0 ? 'unknown' : laterChangesOf(own, traces, applied.index),
     warnings: [
       ...new Set([...search.skipped, ...problems, ...journals.flatMap(({ damage }) => damage ?? []), ...unreached]),

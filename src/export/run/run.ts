@@ -94,7 +94,7 @@ export class Export {
     const reader = await ObjectReader.open(env, source.records, source.chunks, source.masterKeys)
     const planned = new Export(env, source, reader, scratch, ranges, await source.chunks.coverage())
     const { totals } = planned
-    for await (const batch of planned.#items()) {
+    for await (const batch of planned.items()) {
       totals.objects += batch.length
       for (const item of batch) totals.bytes += bytesOf(item)
       env.onWork?.({ work: 'export', subject: 'count the objects', unit: 'objects', done: totals.objects, total: null })
@@ -125,7 +125,8 @@ export class Export {
     }
   }
 
-  async *#items(): Batches<Item> {
+  /** All that is wanted. */
+  async *items(): Batches<Item> {
     for await (const batch of itemsOf(this.#source.records, this.#ranges)) {
       throwIfAborted(this.#env.signal)
       yield batch
@@ -156,7 +157,7 @@ export class Export {
 
   async *#windows(target: ExportTarget, isRetry: boolean): AsyncGenerator<Planned[]> {
     const window: Planned[] = []
-    for await (const batch of this.#items()) {
+    for await (const batch of this.items()) {
       for (const item of batch) {
         if (isRetry && this.#scratch.getSync(scratchKeys.named('failed', item.bucket, item.key)) === undefined) continue
         if (!isRetry && (await target.has(item))) {

@@ -15,6 +15,7 @@ import { createXxHasher } from '../../drivers/system/hasher.ts'
 import { type RestoreReport, restoreMeta } from '../../meta/recovery/restore.ts'
 import { StoreError } from '../../model/errors.ts'
 import { incarnationMax } from '../../model/fence.ts'
+import { incompleteRestore } from '../../model/history/restore-commands.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import type { BackupSummary } from '../../sdk/api/admin-types.ts'
@@ -182,7 +183,7 @@ function showReached({ file, ageMs, reachedIndex, reachedMs, objects }: Restored
   return `the backup is ${showSeconds(ageMs / 1000)} old: ${file}\n${reached}\n`
 }
 
-/** Throws USAGE, UNAUTHENTICATED for a wrong master key, or as `restoreNode` does. */
+/** Throws USAGE, UNAUTHENTICATED for a wrong master key, or as `restoreNode` does. Throws DATA_LOST after a restore with a gap. */
 export async function runRestore(
   file: string | undefined,
   given: RestoreFlags,
@@ -206,4 +207,5 @@ export async function runRestore(
       ? JSON.stringify({ ...report, skipped: found?.warnings, ...security.fields() })
       : (found ? showReached(found) : '') + showRestored(report, flags, addresses, security, certificate)
   surroundings.stdout.write(`${text}\n`)
+  if (found !== undefined && found.gaps.length > 0 && flags.copy !== true) throw incompleteRestore(found.gaps)
 }

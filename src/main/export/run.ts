@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { environmentOf, ExitWith, type Surroundings, warn } from '../../cli/context.ts'
 import { plural, showName } from '../../cli/format.ts'
 import { WorkReporter } from '../../cli/tasks/work.ts'
+import { lacksNothing } from '../../export/coverage.ts'
 import { folderOf } from '../../export/run/items.ts'
 import { Export } from '../../export/run/run.ts'
 import { noTarget } from '../../export/run/target.ts'
@@ -14,18 +15,25 @@ import { resolveTime } from '../../sdk/rewind/time.ts'
 import type { ExportFlags } from './flags.ts'
 import { exportEnv, scratchStores } from './drivers.ts'
 import { checkHoldsNoSource, makeScratch, outsideOf } from './places.ts'
-import { originLine, printJson, printText } from './report.ts'
-import { checkSource, type Opening } from './sources.ts'
+import { lossOf, originLine, printJson, printText, type Result } from './report.ts'
+import { checkSource, type Opening, type OpenMetadata } from './sources.ts'
 import { DirectoryTarget } from './target/directory.ts'
+import { gapsOfEarlierRuns, knownIndexOf, standingOf } from './target/earlier-runs.ts'
 import { checkContinues, ownNames, readMarker } from './target/layout.ts'
+import type { Name } from './target/list.ts'
 
 interface Session extends Pick<Opening, 'signal' | 'defer'> {
   readonly surroundings: Surroundings
   readonly reporter: WorkReporter
 }
 
-/** Resolves to the number of objects that failed. */
-async function exportAll(wanted: readonly string[], flags: ExportFlags, session: Session): Promise<number> {
+/** Without names, all is wanted, also a bucket that was removed since an earlier run. */
+function isWanted({ bucket, key }: Name, wanted: readonly string[], { ranges, leftOut }: OpenMetadata): boolean {
+  if (wanted.length === 0) return !leftOut.includes(bucket)
+  return ranges.some((range) => folderOf(range.bucket) === bucket && key.startsWith(range.prefix))
+}
+
+async function exportAll(wanted: readonly string[], flags: ExportFlags, session: Session): Promise<Result> {
   const { surroundings, reporter, signal, defer } = session
   const source = await checkSource(flags, environmentOf(surroundings))
   const askedMs = flags.at === undefined ? undefined : resolveTime(flags.at, Date.now())
@@ -54,20 +62,43 @@ async function exportAll(wanted: readonly string[], flags: ExportFlags, session:
   const folders = ranges.map(({ bucket }) => folderOf(bucket))
   const target = root === undefined ? undefined : await DirectoryTarget.open(root, marker, folders, metadata.scratch)
   if (target !== undefined) defer(() => target.close())
+  const before = earlier?.newest
+  const standing = standingOf(origin, before, target?.listedMs ?? 0)
+  // With --at, the later changes may all be after that time.
+  const knownIndex =
+    atMs === undefined ? Math.max(earlier?.knownIndex ?? 0, knownIndexOf(run.coverage, origin.index)) : 0
+  const record = async (isWhole: boolean): Promise<void> => {
+    const hasTriedAll = isWhole || (standing === 'same' && before?.hasTriedAll === true)
+    const newest = standing === 'older' ? before : { incarnation: origin.incarnation, index: origin.index, hasTriedAll }
+    await target?.saveMarker({ ...marker, newest, knownIndex })
+  }
+  await record(false)
+  if (standing !== 'older') await target?.setAsideOutdated(run.items(), (name) => isWanted(name, wanted, metadata))
   await run.run(target ?? noTarget, async (objects) => {
     await target?.finish(run.failures())
     const search = `${plural(objects, 'object')} could not be read, so all logs are searched for other copies`
     if (flags.disk !== undefined) tell(`${search}. That can take hours. Ctrl-C keeps what is done.`)
   })
   await target?.finish(run.failures())
+  await record(wanted.length === 0 && lacksNothing(run.coverage))
   tell()
   const left = target?.earlierFailures ?? 0
   const missing = `an earlier run could not return ${plural(left, 'further object')}: ${ownNames.list} lists them`
   if (left > 0) warn(surroundings, missing)
   const warnings = [...metadata.warnings(), ...(left > 0 ? [missing] : [])]
-  const result = { origin, run, into: flags.into, renamed: target?.renamed ?? 0, warnings }
+  const ofEarlier = gapsOfEarlierRuns(earlier, standing, origin.index, left + (target?.added ?? 0))
+  const result: Result = {
+    origin,
+    run,
+    coverage: { ...run.coverage, gaps: [...run.coverage.gaps, ...ofEarlier] },
+    isComplete: run.isComplete && ofEarlier.length === 0,
+    into: flags.into,
+    renamed: target?.renamed ?? 0,
+    outdated: target?.outdated ?? 0,
+    warnings,
+  }
   await (flags.json === true ? printJson : printText)(surroundings, result)
-  return run.totals.failed
+  return result
 }
 
 /** The target's own errors name the target, so any other lack of space is that of the scratch folder. */
@@ -77,7 +108,7 @@ function explained(error: unknown, flags: ExportFlags): unknown {
   return new StoreError('NO_SPACE', `${problem}: give --scratch another directory`, { cause: error })
 }
 
-/** Throws DATA_LOST after the report if an object failed. */
+/** Throws DATA_LOST after the report unless the export is complete. */
 export async function runExport(
   wanted: readonly string[],
   flags: ExportFlags,
@@ -93,8 +124,8 @@ export async function runExport(
   const deferred: (() => Promise<void>)[] = []
   const defer: Session['defer'] = (close) => deferred.unshift(close)
   try {
-    const failed = await exportAll(wanted, flags, { surroundings, reporter, signal: controller.signal, defer })
-    if (failed > 0) throw new StoreError('DATA_LOST', `${plural(failed, 'object')} could not be returned`)
+    const result = await exportAll(wanted, flags, { surroundings, reporter, signal: controller.signal, defer })
+    if (!result.isComplete) throw new StoreError('DATA_LOST', lossOf(result))
   } catch (error) {
     throw interruptedWith === undefined ? explained(error, flags) : new ExitWith(interruptedWith)
   } finally {

@@ -39,6 +39,8 @@ export interface Origin {
 export interface OpenMetadata {
   readonly origin: Origin
   readonly ranges: readonly Range[]
+  /** The buckets whose objects the metadata does not have. */
+  readonly leftOut: readonly string[]
   readonly scratch: Kv
   /** May take minutes, so it follows the last check of the input. */
   openChunks(): Promise<ExportSource>
@@ -97,6 +99,7 @@ async function checkDisks({ flags, masterKeys }: Given): Promise<CheckedSource> 
       return {
         origin: { clusterId, incarnation, index, timeMs, backup: file },
         ranges: await rangesOf(records, wanted).catch((error: unknown) => withGaps(error, state.gaps)),
+        leftOut: [],
         scratch: kv,
         openChunks: async () => {
           const chunks = (opened = await DiskSource.open(env, state, disks))
@@ -136,6 +139,7 @@ function checkArchive(from: string, { flags, masterKeys }: Given, environment: E
       return {
         origin: { clusterId, incarnation, index, timeMs, point: point.id },
         ranges: ranges.filter(({ bucket }) => !leftOut.includes(bucket.name)),
+        leftOut,
         scratch,
         openChunks: async () => archiveSource(archive, list, point, gaps),
         warnings: () => gaps.map(({ problem }) => problem),

@@ -26,6 +26,8 @@ export interface GetState {
   /** Pruning keeps this point. It is absent once the job has ended. */
   readonly point?: string | undefined
   readonly found?: GetCount & { readonly kind: 'bucket' | 'volume'; readonly point: string; readonly timeMs: number }
+  /** Later points that were wanted instead, and cannot be read. At most the first 16. */
+  readonly passedPoints?: readonly string[]
   /** A new run continues after these items. They include those that did not arrive. */
   readonly done?: GetCount
   /** Includes the items in progress. */

@@ -90,6 +90,11 @@ export function laterThan(kv: StateReader, state: BackupPosition, traces: readon
   return traces.filter(isLater).sort((a, b) => b.index - a.index)
 }
 
+/** Every disk has a mark, and may have several backups. One of each says enough. */
+export function firstOfEachKind(traces: readonly HistoryTrace[]): HistoryTrace[] {
+  return traces.filter((trace) => trace === traces.find(({ kind }) => kind === trace.kind))
+}
+
 export function describeTrace({ kind, path, index, timeMs }: HistoryTrace): string {
   if (kind === 'damage') return `the last changes in ${path} are damaged`
   const end = timeMs === undefined ? `entry ${index}` : `${formatDate(timeMs)} (entry ${index})`

@@ -34,10 +34,14 @@ import type { Crypto } from '../../ports/security/crypto.ts'
 import type { Authority } from '../../ports/security/enrollment.ts'
 import type { BackupDisk } from '../backups/disk.ts'
 import { FurthestState, type NamedSource, type ReachedState, type Sources } from './furthest-state.ts'
+import { describeTrace, findTraces, firstOfEachKind, type HistoryTrace, laterThan } from './later-changes.ts'
 import { OldDirectory } from './old-directory.ts'
 import { askMachines, checkNewest, leaderLacks, type OtherMachine } from './other-machines.ts'
 import { checkOneCluster, surveyDisks } from './survey.ts'
 import type { OnWork } from './progress.ts'
+
+/** A crash loses this much of a journal, which is the stated loss of every restore. */
+const journalLagMs = 2000
 
 export interface RestoreEnv extends Pick<Env, 'clock' | 'hasher'> {
   readonly crypto: Crypto
@@ -81,6 +85,8 @@ export interface RestoredNode extends RestoreReport {
   readonly isChosen: boolean
   /** One line for each damaged source, each history that was left out, and the machines that were not asked. */
   readonly warnings: readonly string[]
+  /** One line for each kind of proof that these disks knew changes which the restore lacks. It is then no plain success. */
+  readonly gaps: readonly string[]
 }
 
 /** Throws CONDITION_FAILED, LOCKED, or as `FurthestState.build` does. It can then be repeated in the same directory. */
@@ -88,14 +94,16 @@ export async function restoreNode(env: RestoreEnv, stores: NodeStores, options: 
   const { named, copy } = options
   const sources = await sourcesOf(options)
   const [clusterId = ''] = sources.survey.clusters.keys()
+  const traces = options.replays === false ? [] : await findTraces(options.disks, sources.survey)
   const search = new FurthestState(stores, env.hasher, { ...sources, onWork: options.onWork })
   const { member, ...report } = await restoreDirectory(stores, { node: 'restoring', clusterId }, async () => {
     const state = await search.build()
     const checked = await withStore(stores, stateName, (kv) => check(env, options, sources, state, kv))
+    const gaps = await withStore(stores, stateName, async (kv) => gapsOf(laterThan(kv, state, traces), state, named))
     const isChosen = named !== undefined && options.dir !== undefined
     // A machine that remembers no cluster has only the disks.
     const mayBeTrial = options.dir !== undefined && options.laterMembers === undefined
-    return { ...checked, state, copy, isChosen, mayBeTrial, source: state.start }
+    return { ...checked, gaps, state, copy, isChosen, mayBeTrial, source: state.start }
   })
   const { file, start, applied, mark } = member.state
   return {
@@ -108,7 +116,19 @@ export async function restoreNode(env: RestoreEnv, stores: NodeStores, options: 
     objects: applied.objects,
     isChosen: member.isChosen && mark !== undefined,
     warnings: [...new Set([...search.skipped, ...member.warnings])],
+    gaps: member.gaps,
   }
+}
+
+/** Other histories are no gap: the operator has named this one, or the restored cluster reports them and holds deletes. */
+function gapsOf(later: readonly HistoryTrace[], state: ReachedState, named: NamedSource | undefined): string[] {
+  const lost = later.filter(({ kind, index, incarnation = state.incarnation, leadership, timeMs = 0 }) => {
+    if (index <= state.index && incarnation <= state.incarnation) return false
+    if (kind === 'mark' && timeMs <= state.applied.timeMs + journalLagMs) return false
+    if (named === undefined) return incarnation >= state.incarnation
+    return leadership !== undefined && leadership === state.mark?.leadership
+  })
+  return firstOfEachKind(lost).map(describeTrace)
 }
 
 async function sourcesOf({ disks, current, named, replays = true }: NodeRestore): Promise<Sources> {

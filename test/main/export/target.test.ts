@@ -163,6 +163,48 @@ describe('export: the target', () => {
     expect(outcomes()).not.to.include('failed')
   })
 
+  it('sets aside what the newest metadata has deleted or replaced, and only among the wanted keys', async () => {
+    async function runNewest(files: readonly ExportFile[]): Promise<void> {
+      const target = await open()
+      const current = async function* (): AsyncGenerator<readonly ExportFile[]> {
+        yield files
+      }
+      await target.setAsideOutdated(current(), ({ key }) => key !== 'unwanted')
+      for (const file of files) if (!(await target.has(file))) await target.write(file, piecesOf(file))
+      await target.finish(none())
+      await target.close()
+      const wanted = [...files, fileOf('unwanted')]
+      expectFiles(filesOf(path('out')), new Map(wanted.map(({ key, content }) => [`b/${key}`, Buffer.from(content)])))
+      for (const { key, content } of wanted) expect(textOf(`b/${key}`)).to.equal(content)
+    }
+    const first = fileOf('key', 'first', 1e12)
+    await run([first, fileOf('gone'), fileOf('a/b'), fileOf('unwanted')])
+    await runNewest([fileOf('key', 'second', 2e12), fileOf('a')])
+    expect(readdirSync(path('out/b'))).to.have.members(['a', 'key', 'unwanted'])
+    expect(listOf(path('out')).flatMap(({ outdated, file }) => (outdated ? textOf(file) : []))).to.have.members([
+      'a/b',
+      'first',
+      'gone',
+    ])
+    // A revert brings an older version back.
+    await runNewest([first, fileOf('a/b')])
+    await runNewest([{ ...first, facts: () => ({ tags: { kind: 'new' } }) }])
+    expect(listOf(path('out')).find(({ file }) => file === 'b/key')?.tags).to.eql({ kind: 'new' })
+  })
+
+  it('moves no file from outside, whatever the list says', async () => {
+    await run([fileOf('key')])
+    writeFileSync(path('outside'), 'key')
+    symlinkSync(path(), path('out/b/link'))
+    const facts = { ...listOf(path('out'))[0], fileModifiedMs: statSync(path('outside')).mtimeMs }
+    const lines = ['../outside', 'b/link/outside'].map((file) => JSON.stringify({ ...facts, key: file, file }))
+    writeFileSync(path('out/_objects.jsonl'), `${lines.join('\n')}\n`)
+    const target = await open()
+    await target.setAsideOutdated(none(), () => true)
+    await target.close()
+    expect([target.outdated, existsSync(path('outside'))]).to.eql([0, true])
+  })
+
   it('closes an existing empty directory to other users', async () => {
     mkdirSync(path('out'), { mode: 0o755 })
     await run([fileOf('key')])

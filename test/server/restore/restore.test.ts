@@ -97,12 +97,14 @@ describe('the restore of a machine', () => {
     afterPuts(async (machine) => {
       machine.data.at('meta').wipe()
       const whole = await restore(machine)
-      assert.deepEqual([whole.backup.objects, whole.objects, whole.warnings], [0, 6, []])
-      assert.equal((await restore(machine, { replays: false })).objects, 0)
+      assert.deepEqual([whole.backup.objects, whole.objects, whole.warnings, whole.gaps], [0, 6, [], []])
+      const unreplayed = await restore(machine, { replays: false })
+      assert.deepEqual([unreplayed.objects, unreplayed.gaps], [0, []])
       flipMiddle(machine, '.hfj')
-      const { objects, reachedMs, warnings } = await restore(machine)
+      const { objects, reachedMs, warnings, gaps } = await restore(machine)
       assert.ok(objects > 0 && objects < 6 && reachedMs < whole.reachedMs)
       assert.match(warnings.join(), /hfj is damaged/)
+      assert.match(gaps.join(), new RegExp(`hfj has changes up to .*entry ${whole.reachedIndex}`))
     }),
   )
 

@@ -10,6 +10,8 @@ import { createHash } from 'node:crypto'
 import { chmod, mkdir, rename, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setImmediate as nextIteration } from 'node:timers/promises'
+import type { Batches } from '../../../archive/types.ts'
+import { fromUtf8, utf8 } from '../../../base/bytes.ts'
 import { fileError, makeDirectory } from '../../../cli/data/local/files.ts'
 import { flushAll, flushDirectory, flushFile } from '../../../cli/data/local/flush.ts'
 import { quotePath } from '../../../cli/data/local/names.ts'
@@ -18,11 +20,12 @@ import { ignoring } from '../../../drivers/fs/folder.ts'
 import type { Piece } from '../../../export/objects/volumes.ts'
 import type { Failure } from '../../../export/run/run.ts'
 import type { ExportFile, ExportTarget } from '../../../export/run/target.ts'
+import { scratchKeys } from '../../../export/scratch.ts'
 import { systemCode } from '../../../model/disks/file-errors.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Kv } from '../../../ports/kv.ts'
 import { type Marker, ownNames } from './layout.ts'
-import { type ListedFile, ObjectList } from './list.ts'
+import { type ListedFile, type Name, ObjectList } from './list.ts'
 import { stage } from './stage.ts'
 import { Tree } from './tree.ts'
 
@@ -49,20 +52,37 @@ function renamedPath({ bucket, key, content }: Described, attempt: number): stri
   return `${ownNames.renamed}/${number}-${end}`
 }
 
+async function writeMarker(root: string, partial: Directory, marker: Marker): Promise<void> {
+  const written = await writeTemporary(partial, [Buffer.from(`${JSON.stringify(marker)}\n`)], {}, undefined)
+  await flushFile(written.path)
+  await rename(written.path, join(root, ownNames.marker))
+  await flushDirectory(root)
+}
+
 export class DirectoryTarget implements ExportTarget {
   /** The wanted files that are in `_renamed`, also from earlier runs. */
   renamed = 0
+  /** The files of earlier runs that `setAsideOutdated` has found deleted or replaced. */
+  outdated = 0
+  /** The written files of versions that no earlier run has listed. */
+  added = 0
   readonly #root: string
   readonly #partial: Directory
   readonly #tree: Tree
   readonly #list: ObjectList
+  readonly #scratch: Kv
+  readonly #folders: readonly string[]
+  /** This run has the latest metadata, so a version that is current again gets its name back. */
+  #isNewest = false
   #batch: Staged[] = []
   #batchBytes = 0
   #batchStartMs = 0
   /** Once it has rejected, every later commit does. */
   #committing: Promise<void> = Promise.resolve()
 
-  private constructor(root: string, partial: Directory, list: ObjectList) {
+  private constructor(root: string, partial: Directory, list: ObjectList, scratch: Kv, folders: readonly string[]) {
+    this.#scratch = scratch
+    this.#folders = folders
     this.#root = root
     this.#partial = partial
     this.#tree = new Tree(root)
@@ -84,12 +104,9 @@ export class DirectoryTarget implements ExportTarget {
       if ((await ignoring('ENOENT', stat(join(root, ownNames.marker)))) === undefined) {
         // An empty directory or a mount point may be open to all. Some filesystems have no modes.
         await chmod(root, 0o700).catch(() => undefined)
-        const written = await writeTemporary(partial, [Buffer.from(`${JSON.stringify(marker)}\n`)], {}, undefined)
-        await flushFile(written.path)
-        await rename(written.path, join(root, ownNames.marker))
-        await flushDirectory(root)
+        await writeMarker(root, partial, marker)
       }
-      const target = new DirectoryTarget(root, partial, await ObjectList.open(root, scratch))
+      const target = new DirectoryTarget(root, partial, await ObjectList.open(root, scratch), scratch, folders)
       for (const folder of folders) target.#tree.makeFolder(folder)
       return target
     } catch (error) {
@@ -101,9 +118,44 @@ export class DirectoryTarget implements ExportTarget {
     return this.#list.earlierFailures
   }
 
+  /** The time of the latest object of the earlier runs. */
+  get listedMs(): number {
+    return this.#list.latestMs ?? 0
+  }
+
+  async saveMarker(marker: Marker): Promise<void> {
+    await writeMarker(this.#root, this.#partial, marker).catch((error: unknown) => {
+      throw targetError(error, this.#root)
+    })
+  }
+
+  /**
+   * Call it before the first write of a run whose metadata is the latest so far. The wanted files of earlier runs move to
+   * `_renamed` unless they are among `current`. So the names below the buckets are exactly those of that metadata.
+   */
+  async setAsideOutdated(current: Batches<ExportFile>, isWanted: (name: Name) => boolean): Promise<void> {
+    this.#isNewest = true
+    if (this.#list.latestMs === undefined) return
+    await this.#list.forgetFailures(isWanted)
+    for await (const batch of current) await this.#noteCurrent(batch)
+    let changes = 0
+    try {
+      for await (const listed of this.#list.files()) {
+        const content = this.#scratch.getSync(scratchKeys.named('current', listed.bucket, listed.key))
+        if (listed.outdated || !isWanted(listed) || (content && fromUtf8(content)) === listed.content) continue
+        await this.#setAside(listed)
+        if (++changes % batchMax.files === 0) await this.flush()
+      }
+      for (const folder of this.#folders) this.#tree.makeFolder(folder)
+      await this.flush()
+    } catch (error) {
+      throw targetError(error, this.#root)
+    }
+  }
+
   async has(file: ExportFile): Promise<boolean> {
     const listed = this.#list.filesOf(file).find(({ content }) => content === file.content)
-    if (listed === undefined || !this.#isUnchanged(listed)) return false
+    if (listed === undefined || (listed.outdated && this.#isNewest) || !this.#isUnchanged(listed)) return false
     if (listed.outcome === 'renamed') this.renamed++
     return true
   }
@@ -115,6 +167,7 @@ export class DirectoryTarget implements ExportTarget {
       if (systemCode(error) !== 'EFBIG') throw targetError(error, this.#root)
       throw new StoreError('DATA_LOST', "it is too large for the target's filesystem")
     })
+    if (!this.#list.hasFailed(file) && !this.#list.filesOf(file).some((one) => one.content === content)) this.added++
     const described = { bucket, key, size, modifiedMs, ...facts, content }
     if (this.#batch.push({ kind, path, described, temporary }) === 1) this.#batchStartMs = performance.now()
     this.#batchBytes += size
@@ -142,6 +195,37 @@ export class DirectoryTarget implements ExportTarget {
     await this.flush().catch(() => undefined)
     await this.#list.close()
     await rmdir(this.#partial.path).catch(() => undefined)
+  }
+
+  async #noteCurrent(files: readonly ExportFile[]): Promise<void> {
+    const writes = files.flatMap((file) => {
+      const listed = this.#list.filesOf(file).find(({ content }) => content === file.content)
+      if (listed === undefined) return []
+      // The same bytes may have other tags or metadata now.
+      const updated = { ...listed, modifiedMs: file.modifiedMs, ...file.facts() }
+      if (JSON.stringify(updated) !== JSON.stringify(listed)) this.#list.add(updated)
+      return {
+        type: 'put',
+        key: scratchKeys.named('current', file.bucket, file.key),
+        value: utf8(file.content),
+      } as const
+    })
+    await this.#scratch.batch(writes, { sync: false })
+    await this.#list.save().catch((error: unknown) => {
+      throw targetError(error, this.#root)
+    })
+  }
+
+  async #setAside(listed: ListedFile): Promise<void> {
+    const { file, outcome } = listed
+    this.#list.forget(listed)
+    if (file.endsWith('/')) return this.#tree.removeEmpty(file.slice(0, -1))
+    // A file that was changed since is the user's.
+    if (!this.#tree.isInside(file) || !this.#isUnchanged(listed)) return
+    const aside = outcome === 'renamed' ? file : await this.#takeOtherName(join(this.#root, file), listed)
+    this.#addLine({ ...listed, outdated: true }, aside)
+    this.#tree.removeEmpty(dirname(file))
+    this.outdated++
   }
 
   #isDue(): boolean {
@@ -208,7 +292,7 @@ export class DirectoryTarget implements ExportTarget {
     const earlier = this.#list.filesOf(described).find(({ file }) => file === path)
     if (earlier === undefined || earlier.modifiedMs >= described.modifiedMs || !this.#isUnchanged(earlier))
       return undefined
-    this.#addLine(earlier, await this.#takeOtherName(join(this.#root, path), earlier))
+    this.#addLine({ ...earlier, outdated: true }, await this.#takeOtherName(join(this.#root, path), earlier))
     return (await this.#put(temporary, path)) === 'moved' ? path : undefined
   }
 

@@ -17,6 +17,14 @@ export const ownNames = {
   partial: '_partial',
 } as const
 
+/** The run with the latest metadata so far. */
+export interface NewestRun {
+  readonly incarnation: number
+  readonly index: number
+  /** The list has a file or a failure for each object of that metadata. */
+  readonly hasTriedAll: boolean
+}
+
 /** What all runs into one target share. */
 export interface Marker {
   readonly clusterId: string
@@ -24,6 +32,9 @@ export interface Marker {
   readonly at: string | null
   /** The time that --at meant in the first run. A repeat of `--at 3h` must get the same state. */
   readonly atMs?: number | undefined
+  readonly newest?: NewestRun | undefined
+  /** The disks of some run have shown that the cluster reached this entry. */
+  readonly knownIndex?: number | undefined
 }
 
 function refusal(root: string, problem: string): StoreError {
@@ -53,10 +64,17 @@ async function markerIn(root: string): Promise<Marker | undefined> {
     if (names.every((name) => name === 'lost+found' || name === ownNames.partial)) return undefined
     throw refusal(root, 'has other files')
   }
-  const { clusterId, at, atMs }: Partial<Marker> =
+  const { clusterId, at, atMs, newest, knownIndex }: Partial<Marker> =
     parsedObject(await readFile(join(root, ownNames.marker), 'utf8')) ?? {}
   if (typeof clusterId !== 'string') throw refusal(root, `has a damaged ${ownNames.marker}`)
-  return { clusterId, at: typeof at === 'string' ? at : null, ...(typeof atMs === 'number' && { atMs }) }
+  const isRun = [newest?.incarnation, newest?.index].every((field) => Number.isSafeInteger(field))
+  return {
+    clusterId,
+    at: typeof at === 'string' ? at : null,
+    ...(typeof atMs === 'number' && { atMs }),
+    ...(isRun && { newest }),
+    ...(typeof knownIndex === 'number' && { knownIndex }),
+  }
 }
 
 /** Undefined for a new target. Writes nothing. Throws CONDITION_FAILED or IO. */

@@ -33,14 +33,20 @@ export interface ListedFile extends ObjectFacts {
   readonly content: string
   /** As the filesystem has stored it. With the size, it shows that the file has not changed since. */
   readonly fileModifiedMs: number
+  /** A later run found this version deleted or replaced. Its file is in `_renamed`. */
+  readonly outdated?: true | undefined
 }
 
-type Name = Pick<ListedFile, 'bucket' | 'key'>
+export type Name = Pick<ListedFile, 'bucket' | 'key'>
 
 function parseLine(line: string): ListedFile | undefined {
   const found: Partial<ListedFile> = parsedObject(line) ?? {}
   const isFile = [found.bucket, found.key, found.file, found.content].every((field) => typeof field === 'string')
   return isFile ? (found as ListedFile) : undefined
+}
+
+function parseFiles(value: Uint8Array): ListedFile[] {
+  return (fromUtf8(value) as string).split('\n').map((line) => JSON.parse(line) as ListedFile)
 }
 
 function parseFailure(line: string): Failure | undefined {
@@ -60,11 +66,13 @@ function earlierKey({ bucket, key }: Name): Uint8Array {
 export class ObjectList {
   /** The failures of earlier runs that the last `rewrite` has kept. */
   earlierFailures = 0
+  /** The time of the latest object that the list had when it was opened. Undefined if it was empty. */
+  latestMs: number | undefined
   readonly #root: string
   readonly #scratch: Kv
   readonly #handle: FileHandle
   /** What `save` has yet to write. */
-  readonly #changed = new Map<string, readonly ListedFile[]>()
+  readonly #changed = new Map<string, Name & { readonly files: readonly ListedFile[] }>()
   #unsaved = ''
 
   private constructor(root: string, scratch: Kv, handle: FileHandle) {
@@ -82,6 +90,7 @@ export class ObjectList {
       const listed = parseLine(line)
       const failure = listed === undefined ? parseFailure(line) : undefined
       isTorn = listed === undefined && failure === undefined
+      if (!isTorn) list.latestMs = Math.max(list.latestMs ?? 0, (listed ?? failure)?.modifiedMs ?? 0)
       if (failure !== undefined)
         await scratch.batch([{ type: 'put', key: earlierKey(failure), value: utf8(line) }], { sync: false })
       if (listed !== undefined) list.#remember(listed)
@@ -95,11 +104,34 @@ export class ObjectList {
   /** A key has several files if the runs saw several of its versions. */
   filesOf({ bucket, key }: Name): readonly ListedFile[] {
     const changed = this.#changed.get(`${bucket}/${key}`)
-    if (changed !== undefined) return changed
+    if (changed !== undefined) return changed.files
     const value = this.#scratch.getSync(scratchKeys.named('listed', bucket, key))
-    return value === undefined
-      ? []
-      : (fromUtf8(value) as string).split('\n').map((line) => JSON.parse(line) as ListedFile)
+    return value === undefined ? [] : parseFiles(value)
+  }
+
+  /** Those that were saved. */
+  async *files(): AsyncGenerator<ListedFile> {
+    for await (const { value } of this.#scratch.iterate(scratchKeys.all('listed'))) yield* parseFiles(value)
+  }
+
+  /** True if an earlier run has failed on exactly this version. */
+  hasFailed(file: Name & Pick<ListedFile, 'modifiedMs'>): boolean {
+    const line = this.#scratch.getSync(earlierKey(file))
+    return line !== undefined && parseFailure(fromUtf8(line) as string)?.modifiedMs === file.modifiedMs
+  }
+
+  /** For the objects that this run tries again, or that no longer exist. */
+  async forgetFailures(isWanted: (name: Name) => boolean): Promise<void> {
+    for await (const { key, value } of this.#scratch.iterate(scratchKeys.all('failedEarlier'))) {
+      if (isWanted(JSON.parse(fromUtf8(value) as string) as Failure))
+        await this.#scratch.batch([{ type: 'del', key }], { sync: false })
+    }
+  }
+
+  /** Its line goes at the next `rewrite`. */
+  forget({ bucket, key, file }: ListedFile): void {
+    const files = this.filesOf({ bucket, key }).filter((one) => one.file !== file)
+    this.#changed.set(`${bucket}/${key}`, { bucket, key, files })
   }
 
   add(listed: ListedFile): void {
@@ -109,8 +141,8 @@ export class ObjectList {
 
   /** No `add` may run meanwhile. */
   async save(): Promise<void> {
-    const writes = Array.from(this.#changed.values(), (files) => {
-      const { bucket, key } = files[0] as ListedFile
+    const writes = Array.from(this.#changed.values(), ({ bucket, key, files }) => {
+      if (files.length === 0) return { type: 'del', key: scratchKeys.named('listed', bucket, key) } as const
       const value = utf8(files.map((file) => JSON.stringify(file)).join('\n'))
       return { type: 'put', key: scratchKeys.named('listed', bucket, key), value } as const
     })
@@ -137,7 +169,8 @@ export class ObjectList {
     const others = this.filesOf(listed).filter(
       ({ file, content }) => file !== listed.file && content !== listed.content,
     )
-    this.#changed.set(`${listed.bucket}/${listed.key}`, [...others, listed])
+    const { bucket, key } = listed
+    this.#changed.set(`${bucket}/${key}`, { bucket, key, files: [...others, listed] })
   }
 
   async *#lines(failures: AsyncIterable<Failure>): AsyncGenerator<string> {

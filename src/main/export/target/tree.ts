@@ -5,7 +5,7 @@
  * take a name between its check and its use.
  */
 
-import { lstatSync, mkdirSync, renameSync, type Stats } from 'node:fs'
+import { lstatSync, mkdirSync, renameSync, rmdirSync, type Stats } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { systemCode } from '../../../model/disks/file-errors.ts'
 import { isCleanPath } from '../../../model/names.ts'
@@ -60,6 +60,27 @@ export class Tree {
     if (this.stats(path)?.isDirectory() !== true) return false
     this.#folders.add(path)
     return true
+  }
+
+  /** True if the path stays below the target, and no link leads to it. A path from the list may be anything. */
+  isInside(path: string): boolean {
+    const parent = parentOf(path)
+    return isCleanPath(path) && (parent === '' || (this.isInside(parent) && this.stats(parent)?.isDirectory() === true))
+  }
+
+  /** Removes `path` and its parents while they are empty folders, so that a file can take their name. */
+  removeEmpty(path: string): void {
+    let left = path
+    for (; left !== '' && this.isInside(left); left = parentOf(left)) {
+      try {
+        rmdirSync(`${this.#root}/${left}`)
+      } catch (error) {
+        if (systemCode(error) !== 'ENOENT') break
+      }
+      this.#folders.delete(left)
+    }
+    // It has lost an entry.
+    if (left !== '' && this.isInside(left) && this.stats(left)?.isDirectory() === true) this.#folders.add(left)
   }
 
   /** Renames the file at the absolute path `from`. */

@@ -9,7 +9,7 @@ import { resolve as resolvePath } from 'node:path'
 import { refillPoint } from '../../../archive/restore/refill-point.ts'
 import { keepingPoint, newestPointSafeMs, renewRestoreNote } from '../../../archive/restore/restore-notes.ts'
 import { sourceName } from '../../../archive/restore/source-job.ts'
-import { choosePoint } from '../../../archive/store/choose-point.ts'
+import { choosePoint, passedPoints } from '../../../archive/store/choose-point.ts'
 import { openArchive } from '../../../archive/store/open.ts'
 import type { ListedPoint, PointList } from '../../../archive/types.ts'
 import { assert } from '../../../base/assert.ts'
@@ -24,6 +24,7 @@ import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 import { archiveJobName } from '../../../model/archive/spec.ts'
 import { memberAddresses } from '../../../model/enrollment/machines.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { shortList } from '../../../model/short-list.ts'
 import type { Store } from '../../../sdk/api/types.ts'
 import { isOnlyMember } from '../../../server/member/meta-directory.ts'
 import { openFiles } from '../../archiver/files.ts'
@@ -117,12 +118,18 @@ async function refillMachine(
   }
 }
 
-async function finish(start: Start, { state, layout }: CheckedStart, source: Source, outcome: Outcome): Promise<void> {
-  const { id, state: pointState, image, storedMs } = source.point
+async function finish(
+  start: Start,
+  { state, layout }: CheckedStart,
+  source: Source,
+  outcome: Outcome,
+  passed: readonly string[],
+): Promise<void> {
+  const { id, state: pointState, image, storedMs, affected } = source.point
   const { timeMs, objects, bytes, excluded } = image
   const point = { id, state: pointState, timeMs, storedMs, objects, bytes, excluded }
   start.ready(
-    { restored: true, refilled: source.refillsNow, point, ...outcome },
+    { restored: true, refilled: source.refillsNow, point, passedPoints: passed, ...outcome },
     resultText(layout.settings.dir, source, outcome),
   )
   const { missing } = outcome
@@ -134,6 +141,20 @@ async function finish(start: Start, { state, layout }: CheckedStart, source: Sou
     )
   }
   if (source.refillsNow) await state.update({ restoredPoint: undefined })
+  else if (pointState === 'partial') {
+    const problem = `point ${id} is partial: it lacks data of ${plural(affected.count, 'object')}`
+    throw new StoreError(
+      'DATA_LOST',
+      `${problem}. Go on with the steps above. After the refill, "holdfast fsck" lists the objects`,
+    )
+  }
+  if (passed.length > 0) {
+    const problem = `the changes after point ${id} are not restored, because ${plural(passed.length, 'later point')} cannot be read`
+    throw new StoreError(
+      'DATA_LOST',
+      `${problem} (${shortList(passed)}). All else is restored, so go on with the steps above`,
+    )
+  }
 }
 
 /** Keeps the point from the original's pruning during `work`, and for a week if the data is copied later. */
@@ -214,7 +235,7 @@ export async function restoreFromArchive(
       return { restart, outcome }
     })
     reporter.end()
-    await finish(start, restored.restart, source, restored.outcome)
+    await finish(start, restored.restart, source, restored.outcome, passedPoints(list, point, flag('point')))
   } finally {
     reporter.end()
     ended.abort()

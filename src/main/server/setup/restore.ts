@@ -16,7 +16,7 @@ import { wrongMasterKey } from '../../../meta/state/key-check.ts'
 import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 import { addressOf } from '../../../model/address.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
-import { copyCommand, exportAdvice } from '../../../model/history/restore-commands.ts'
+import { copyCommand, exportAdvice, incompleteRestore } from '../../../model/history/restore-commands.ts'
 import { MachineFiles } from '../../../server/enrollment/files.ts'
 import type { NamedSource } from '../../../server/restore/furthest-state.ts'
 import { type RestoredMachine, restoreMachine } from '../../../server/restore/restore-machine.ts'
@@ -152,7 +152,7 @@ function textOfResult(dir: string, restored: RestoredMachine | undefined, isPaus
   ].join('\n')
 }
 
-/** Repeating the command finishes an interrupted restore. */
+/** Repeating the command finishes an interrupted restore. Throws DATA_LOST after a restore that has left changes behind. */
 export async function restoreCluster(start: Start, environment: NodeJS.ProcessEnv, signal: AbortSignal): Promise<void> {
   const { values } = start
   const dir = directoryOf(values)
@@ -185,4 +185,5 @@ export async function restoreCluster(start: Start, environment: NodeJS.ProcessEn
     createdMs: restored.backup.createdMs,
   }
   start.ready({ restored: true, ...restored, ...aliases }, textOfResult(dir, restored, isPaused))
+  if (restored !== undefined && restored.gaps.length > 0) throw incompleteRestore(restored.gaps)
 }

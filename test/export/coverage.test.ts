@@ -5,7 +5,7 @@ import { loadState, type StateOptions } from '../../src/export/disks/state.ts'
 import { bareSimDisk, type Exported, exportDisks, simScratch } from '../../src/sim/export/disks.ts'
 import type { SimDirectory } from '../../src/sim/world/directories.ts'
 import { flip, type JournalMachine, onMachine } from '../server/journal/kit.ts'
-import { bucket } from '../support/stripes.ts'
+import { bucket, chunkBytes } from '../support/stripes.ts'
 import { env } from './kit.ts'
 
 /** The first disk has the backups and the journal. `change` gets copies. */
@@ -124,12 +124,8 @@ describe('export: what the metadata lacks', () => {
   it(
     'is complete with a torn end, deleted data and failed puts, unless a put may have been the last change',
     onMachine({}, async (machine, cluster) => {
-      await putSlowly(machine, 2)
+      await putSlowly(machine, 3)
       await failPut(machine)
-      await cluster.sleep(2000)
-      expect(verdictOf(await exportOf(machine))).to.eql([false, 2, [], 1])
-      await putSlowly(machine, 1)
-      await cluster.sleep(11_000)
       await cluster.store.delete(bucket, 'key-1')
       await cluster.sleep(5000)
       for (const tail of [[], [1, 0, 0, 1, 0, 7], Array<number>(100).fill(0)]) {
@@ -138,8 +134,13 @@ describe('export: what the metadata lacks', () => {
         )
         expect(verdictOf(torn)).to.eql([true, 2, [], 0])
       }
-      await failPut(machine)
+      const unfinished = async function* (): AsyncGenerator<Uint8Array> {
+        yield cluster.content(2.5 * chunkBytes)
+        await new Promise(() => {})
+      }
+      cluster.store.put(bucket, 'unfinished', unfinished()).catch(() => undefined)
       await cluster.sleep(2000)
+      expect(verdictOf(await exportOf(machine))).to.eql([false, 2, [], 2])
       await machine.stop()
       expect(verdictOf(await exportOf(machine))).to.eql([true, 2, [], 0])
     }),

@@ -19,14 +19,14 @@ export interface ExportResult extends Origin, Totals, Coverage {
   readonly absentDisks: { readonly disk: string; readonly objects: number }[]
 }
 
-/** Expects the exit code. */
+/** Expects the exit code, or one of several. */
 export async function exported(
   args: readonly string[],
-  code = 0,
+  code: number | readonly number[] = 0,
   env: Record<string, string> = {},
 ): Promise<ExportResult> {
   const ended = await spawnCli(['export', ...args, '--json'], { env }).ended
-  expect(ended.code, ended.stderr + ended.stdout.slice(0, 3000)).to.equal(code)
+  expect(ended.code, ended.stderr + ended.stdout.slice(0, 3000)).to.be.oneOf([code].flat())
   return JSON.parse(ended.stdout) as ExportResult
 }
 

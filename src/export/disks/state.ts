@@ -170,8 +170,8 @@ function laterChangesOf(
   traces: readonly HistoryTrace[],
   index: number,
 ): LaterChanges {
-  if (!traces.some(({ kind }) => kind === 'mark')) return 'unknown'
-  return journals.some(({ isComplete, end }) => isComplete && end.index === index) ? 'none' : 'last-moment'
+  if (!traces.some(({ kind }) => kind === 'mark')) return 'possible'
+  return journals.some(({ isComplete, end }) => isComplete && end.index === index) ? 'none' : 'possible'
 }
 
 async function load(
@@ -218,7 +218,7 @@ async function load(
     file,
     gaps,
     journalDisks: own.map(({ disk }) => disk.path),
-    later: isReached ? 'unwanted' : gaps.length > 0 ? 'unknown' : laterChangesOf(own, traces, applied.index),
+    later: isReached ? 'unwanted' : gaps.length > 0 ? 'possible' : laterChangesOf(own, traces, applied.index),
     warnings: [
       ...new Set([...search.skipped, ...problems, ...journals.flatMap(({ damage }) => damage ?? []), ...unreached]),
     ],

@@ -15,7 +15,11 @@ export function exportFiles({ cluster, tally }: Context): Feature {
     await untilJournaled(machines[0]!)
     // With stripes, the absent machine's members must be decoded.
     const disks = machines.slice(0, 2).flatMap((machine) => cluster.disksOf(machine))
-    await exported(['--disk', ...disks, '--into', out, '--master-key-file', keyFile, '--scratch', root])
+    const flags = ['--disk', ...disks, '--into', out, '--master-key-file', keyFile, '--scratch', root]
+    // The servers may be writing parity that has no name yet. Nothing else may make the export incomplete.
+    const { failed, gaps } = await exported(flags, [0, 6])
+    if (failed > 0 || gaps.length > 0)
+      throw new Error(`the export has ${failed} failures, and lacks ${JSON.stringify(gaps)}`)
     const left = listOf(out)
     const served: string[] = []
     for (const { name } of await store.buckets.list())

@@ -4,6 +4,7 @@ import { type Finder, type Mutant, mutant } from '../mutant.ts'
 
 const disks: Finder = { by: 'test', file: 'test/export/disks.test.js' }
 const state: Finder = { by: 'test', file: 'test/export/state.test.js' }
+const coverage: Finder = { by: 'test', file: 'test/export/coverage.test.js' }
 const volumes: Finder = { by: 'test', file: 'test/export/volumes.test.js' }
 const target: Finder = { by: 'test', file: 'test/main/export/target.test.js' }
 
@@ -85,4 +86,23 @@ export const exportRules: readonly Mutant[] = [
     'sequence > (own.at(-1)?.sequence ?? -1)',
     'true',
   ]),
+  mutant('export rule 9: the marks of the disks are ignored', 'server/restore/later-changes.js', coverage, [
+    'mark !== undefined',
+    'false',
+  ]),
+  mutant('export rule 9: a journal ends at its damage', 'server/restore/later-changes.js', coverage, [
+    'readable?.isComplete === true',
+    'true',
+  ]),
+  mutant('export rule 9: the chunks of open leases are not counted', 'export/disks/unnamed.js', coverage, [
+    'if (!open)',
+    'if (true)',
+  ]),
+  mutant('export rule 10: a deleted file keeps its name', directory, target, ['await this.#setAside(listed);', '']),
+  mutant(
+    'history rule 13: a restore hides its gap',
+    'server/restore/restore-node.js',
+    { by: 'test', file: 'test/server/restore/restore.test.js' },
+    ['gaps: member.gaps', 'gaps: []'],
+  ),
 ]

@@ -224,10 +224,10 @@ export async function finish(
   for (const name of await chooseBuckets(operator, bucket, flags)) {
     await outcomes.add(name, async () => {
       const value = await finishMigration(operator, name, options).finally(() => watcher.end())
-      return { value, text: showReport(value), isGood: true }
+      return { value, text: showReport(value), isGood: value.complete }
     })
   }
-  const isGood = others.every(({ existsHere }) => existsHere)
+  const isGood = others.every(({ hasArrived }) => hasArrived)
   outcomes.end(others.length > 0 ? { value: { leftBehind: others }, text: showLeftBehind(others), isGood } : undefined)
 }
 

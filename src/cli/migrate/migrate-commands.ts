@@ -54,7 +54,10 @@ export function addMigrateCommands(program: Command, surroundings: Surroundings)
       .option(...ignoreCount)
       .option('--from <url/bucket>', 'the source, for a migration that has ended'),
   )
-  command('finish', "with the source's writers stopped: prove both sides equal, and make the bucket writable")
+  command(
+    'finish',
+    "with the source's writers stopped: prove both sides equal, and make the bucket writable; exit with 1 if anything is left behind",
+  )
     .option('--all', 'every bucket that has a migration')
     .option('--skip-parked', 'finish without the versions that are parked, and list them')
     .option(...ignoreCount)

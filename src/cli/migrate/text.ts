@@ -118,14 +118,30 @@ export function showFit({ fits, replicas, neededBytes, freeBytes, exceededQuotas
 }
 
 export function showLeftBehind(buckets: readonly LeftBehind[]): string {
-  const rows = buckets.map(({ source, existsHere }) => [
+  const rows = buckets.map(({ source, existsHere, hasArrived }) => [
     source,
-    existsHere ? 'compare it with "holdfast migrate verify --from"' : 'it was not copied: run "holdfast migrate start"',
+    existsHere
+      ? `${hasArrived ? '' : 'the bucket here lacks versions of it: '}compare it with "holdfast migrate verify --from"`
+      : 'it was not copied: run "holdfast migrate start"',
   ])
   return table(['WITHOUT A MIGRATION', 'BEFORE THE OLD STORE GOES'], rows)
 }
 
-export function showReport({ bucket, source, evidence, proof, settings, losses, skipped }: FinishReport): string {
+function showShortfall({ complete, shortfall }: FinishReport): string[] {
+  const { versions, settings, unlisted, hasCoveredKeys } = shortfall
+  const parts = [
+    versions > 0 && plural(versions, 'parked version'),
+    settings > 0 && plural(settings, 'setting'),
+    unlisted > 0 && `up to ${unlisted} that the source counts but does not list`,
+    hasCoveredKeys && 'any keys that the source hides below its objects',
+  ]
+  return complete
+    ? []
+    : [`Left behind: ${parts.filter(Boolean).join(', ')}. Keep the source until you have checked them.`]
+}
+
+export function showReport(report: FinishReport): string {
+  const { bucket, source, evidence, proof, settings, losses, skipped } = report
   const { tally } = proof
   const isWhole = tally.parked === 0
   const summary = fields([
@@ -144,5 +160,6 @@ export function showReport({ bucket, source, evidence, proof, settings, losses, 
     ...showParked(skipped, tally.parked, skipped.length),
     ...showLosses(losses),
     ...showWarnings(evidence),
+    ...showShortfall(report),
   ].join('\n')
 }

@@ -89,6 +89,7 @@ export class EvidenceCollector {
     ]
     return {
       canHideKeys: isMinio || hasLatePrefixes || tally.recovered > 0,
+      ...(covering !== '' && { hasCoveredKeys: true }),
       count,
       warnings: warnings.filter((one) => one !== false),
     }

@@ -2,6 +2,7 @@
 
 import type { BucketChange, BucketConfig, LifecycleRule } from '../../model/objects/bucket-config.ts'
 import { checkBucketChange } from '../../model/objects/check-settings.ts'
+import { ruleAllowing } from '../../model/objects/origins.ts'
 import type { Loss } from '../../model/replication/migration.ts'
 import { type BucketStatement, everyone, parseBucketPolicy } from '../auth/bucket-policy.ts'
 import { type JsonObject, readJson } from '../auth/json.ts'
@@ -19,9 +20,17 @@ import type { XmlElement } from '../s3/xml.ts'
 /** These decide how a version is stored, so the bucket gets them before the first one. */
 export const firstSettings = ['versioning', 'object-lock', 'encryption'] as const
 
+export interface MinioLimits {
+  /** The patterns of the origins that it allows. Empty if it does not allow all, and shows none. */
+  readonly origins: 'all' | readonly string[]
+  /** Undefined if the bucket has no quota, or the key may not read it. */
+  readonly quotaBytes?: number | undefined
+}
+
 export type SourceSettings = Partial<Record<BucketSetting, Found<XmlElement>>> & {
   readonly policy?: Found<string>
-  readonly isMinio?: boolean
+  /** Only MinIO has it. */
+  readonly minio?: MinioLimits | undefined
 }
 
 export interface Translated {
@@ -29,6 +38,8 @@ export interface Translated {
   readonly losses: readonly Loss[]
   /** For a cluster below version 5, which refuses a policy in MinIO's dialect. */
   readonly plainPolicy?: string | undefined
+  /** The source does not allow every origin, so MinIO compatibility must not either. */
+  readonly limitsOrigins?: boolean | undefined
 }
 
 const withoutCounterpart: Partial<Record<BucketSetting, string>> = {
@@ -46,6 +57,13 @@ const withoutCounterpart: Partial<Record<BucketSetting, string>> = {
 export const lostOrigins: Loss = {
   what: "the source's default for browsers",
   why: 'it may allow every origin: allow yours with "holdfast bucket cors BUCKET --allow ORIGIN"',
+  isNotice: true,
+}
+
+/** Rules that the operator has given the bucket make up for it. */
+export const unknownOrigins: Loss = {
+  what: 'the origins that the source allows to browsers',
+  why: 'it allows only some, and does not show them to this key, so none is allowed here: add yours with "holdfast bucket cors BUCKET --allow ORIGIN"',
 }
 
 export const readSettings: readonly BucketSetting[] = [
@@ -57,10 +75,15 @@ export const readSettings: readonly BucketSetting[] = [
 class Translation {
   config: BucketConfig = {}
   plainPolicy: string | undefined
+  limitsOrigins = false
   readonly losses: Loss[] = []
 
   lose(what: string, why: string): void {
     this.losses.push({ what: remoteText(what), why: remoteText(why, 400) })
+  }
+
+  note(what: string, why: string): void {
+    this.losses.push({ what, why, isNotice: true })
   }
 
   /** The parsers are strict, so a setting with an unknown element is reported instead of being widened. */
@@ -102,7 +125,7 @@ function keepEncryption(into: Translation, document: XmlElement): void {
   if (textOf(childOf(document, 'Rule'), 'BucketKeyEnabled') === 'true')
     into.keep('the bucket key', () => ({ bucketKey: true }))
   if (algorithm !== 'AES256')
-    into.lose('the KMS key of the bucket', "the cluster's master key takes its place (SSE-S3)")
+    into.note('the KMS key of the bucket', "the cluster's master key takes its place (SSE-S3)")
 }
 
 function keepLifecycle(into: Translation, document: XmlElement): void {
@@ -182,11 +205,30 @@ function keepMinioPolicy(into: Translation, text: string, names: BucketNames): v
   into.keep('the bucket policy', () => {
     const { policy, dropped } = importBucketPolicy(text, names.from, names.to)
     if (dropped > 0)
-      into.lose('what the bucket policy says about named users', 'MinIO never applies it: use a grant or a policy')
+      into.note('what the bucket policy says about named users', 'MinIO never applies it: use a grant or a policy')
     if (policy === undefined) return {}
     for (const why of lossesOf(parseBucketPolicy(names.to, policy))) into.lose('a part of the bucket policy', why)
     return { policy }
   })
+}
+
+function keepMinioLimits(
+  into: Translation,
+  { origins, quotaBytes }: MinioLimits,
+  found: SourceSettings,
+  to: string,
+): void {
+  if (quotaBytes !== undefined) {
+    into.lose('the quota of the bucket', `set it with "holdfast quota set ${to} --bytes ${quotaBytes}"`)
+  }
+  into.limitsOrigins = origins !== 'all' || found.cors?.state === 'set'
+  if (origins === 'all' || found.cors?.state === 'set') return
+  if (origins.length === 0) into.losses.push(unknownOrigins)
+  const kept = origins.filter((pattern) => !/\?|\*.*\*/.test(pattern))
+  for (const pattern of origins.filter((one) => !kept.includes(one))) {
+    into.lose(`the origins ${pattern}`, 'a CORS rule takes one "*" and no "?": add them with "holdfast bucket cors"')
+  }
+  if (kept.length > 0) into.keep('the origins of browsers', () => ({ cors: [ruleAllowing(kept)] }))
 }
 
 interface BucketNames {
@@ -200,7 +242,7 @@ export function translateSettings(found: SourceSettings, names: BucketNames): Tr
     const one = found[name]
     if (one?.state === 'denied') into.lose(`the setting ${name}, if there is one`, one.reason)
     if (one?.state !== 'set') continue
-    if (typeof one.value === 'string' && found.isMinio === true) keepMinioPolicy(into, one.value, names)
+    if (typeof one.value === 'string' && found.minio !== undefined) keepMinioPolicy(into, one.value, names)
     else if (typeof one.value === 'string') keepPolicy(into, one.value, names, found.publicAccessBlock)
     else if (name !== 'policy') {
       translators[name]?.(into, one.value)
@@ -208,8 +250,10 @@ export function translateSettings(found: SourceSettings, names: BucketNames): Tr
       if (why !== undefined) into.lose(`the setting ${name}`, why)
     }
   }
-  if (found.isMinio === true) into.keep('MinIO compatibility', () => ({ minioCompatible: true }))
-  else if (found.cors?.state === 'unsupported') into.losses.push(lostOrigins)
+  if (found.minio !== undefined) {
+    into.keep('MinIO compatibility', () => ({ minioCompatible: true }))
+    keepMinioLimits(into, found.minio, found, names.to)
+  } else if (found.cors?.state === 'unsupported') into.losses.push(lostOrigins)
   return into
 }
 

@@ -27,6 +27,14 @@ export function ruleAllowing(origins: readonly string[]): CorsRule {
   return { origins, methods: ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'], headers: ['*'], exposeHeaders }
 }
 
+export const minioOriginsVariable = 'MINIO_API_CORS_ALLOW_ORIGIN'
+
+/** The patterns in a value of that variable. Undefined if it allows every origin. */
+export function minioOriginsOf(text = ''): string[] | undefined {
+  const patterns = text.split(',').map((pattern) => pattern.trim())
+  return text.trim() === '' || patterns.includes('*') ? undefined : patterns.filter((pattern) => pattern !== '')
+}
+
 /** MinIO repeats each origin, allows credentials, and exposes all headers. Only the first two patterns get credentials. */
 export const minioCorsRule: CorsRule = {
   ...ruleAllowing(['http://*', 'https://*', '*']),

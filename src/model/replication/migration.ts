@@ -102,6 +102,8 @@ export interface CountCheck {
 /** What is known about keys that the source has but does not list. */
 export interface Evidence {
   readonly canHideKeys: boolean
+  /** It has objects with keys below them, which MinIO lists only in part. Absent in a pass of release 0.6. */
+  readonly hasCoveredKeys?: boolean | undefined
   /** Null if the source offers none. */
   readonly count: CountCheck | null
   readonly warnings: readonly string[]
@@ -150,6 +152,8 @@ export interface MigrationState extends SourceTraits {
 export interface Loss {
   readonly what: string
   readonly why: string
+  /** It only informs: Holdfast has an equivalent, or the source is not known to have it. */
+  readonly isNotice?: true | undefined
 }
 
 export const migrationLimits = {

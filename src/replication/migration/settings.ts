@@ -24,6 +24,7 @@ async function lossesOfRestore(source: Source): Promise<Loss[]> {
     {
       what: 'all bucket settings, such as the policy, expiry and default retention, and the locks of copies',
       why: 'the source holds an off-site copy, which does not have those of the original: set them again. Without --restore, its other objects keep the locks that the key may read. If applications use the source itself, start with --no-restore',
+      isNotice: true,
     },
   ]
   if (source.restore === 'current') {
@@ -49,7 +50,7 @@ export async function sourceSettings(
     if (one?.state === 'denied')
       throw new StoreError('PERMISSION_DENIED', `${one.reason}, or add --restore if the source is an off-site copy`)
   }
-  return translateSettings({ ...found, isMinio: which === 'all' && (await source.isMinio()) }, names)
+  return translateSettings({ ...found, minio: which === 'all' ? await source.minioLimits() : undefined }, names)
 }
 
 /** Returns the bucket's settings afterwards. */
@@ -63,13 +64,21 @@ export async function applyFirst(
   return Object.keys(change).length === 0 ? config : (await store.buckets.configure(bucket, change, { signal })).config
 }
 
-/** One at a time, so that a refused setting holds up no other. Returns those that were refused. */
+/**
+ * One at a time, so that a refused setting holds up no other. Returns those that were refused. With `limitsOrigins`,
+ * MinIO compatibility allows no origin by itself afterwards.
+ */
 export async function applyEach(
   { store, bucket }: Site,
   wanted: BucketConfig,
   signal: AbortSignal,
+  limitsOrigins = false,
 ): Promise<Refused[]> {
   const refused: Refused[] = []
+  // Only turning the setting on decides about the origins.
+  if (limitsOrigins && (await store.buckets.get(bucket, { signal })).allowsAllOrigins)
+    await store.buckets.configure(bucket, { minioCompatible: null }, { signal })
+  const options = { signal, keepOrigins: limitsOrigins }
   const block = wanted.publicAccessBlock
   if (block !== undefined && wanted.policy !== undefined) {
     // A public policy must never be in force without the block, but the whole block would refuse it.
@@ -90,7 +99,7 @@ export async function applyEach(
     'lifecycle',
   ] as const
   for (const name of order.filter((one) => wanted[one] !== undefined)) {
-    await store.buckets.configure(bucket, { [name]: wanted[name] }, { signal }).catch((thrown: unknown) => {
+    await store.buckets.configure(bucket, { [name]: wanted[name] }, options).catch((thrown: unknown) => {
       const { code, message } = asStoreError(thrown, 'configure the bucket')
       if (!['INVALID_ARGUMENT', 'CONDITION_FAILED', 'INCOMPATIBLE_VERSION'].includes(code)) throw thrown
       refused.push({ name, why: message })

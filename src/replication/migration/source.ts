@@ -383,6 +383,12 @@ export class Source {
     return (this.#isMinio ??= reader.isMinio(bucket, { signal }).catch(this.#fail))
   }
 
+  /** Undefined for another store than MinIO. */
+  async minioLimits(): Promise<SourceSettings['minio']> {
+    const { reader, bucket, signal } = this.#parts
+    return (await this.isMinio()) ? reader.minioLimits(bucket, { signal }).catch(this.#fail) : undefined
+  }
+
   async settings(names: readonly (BucketSetting | 'policy')[]): Promise<SourceSettings> {
     const { reader, bucket, signal } = this.#parts
     const read = async (name: BucketSetting | 'policy'): Promise<[string, Found<unknown>]> => {

@@ -2,6 +2,7 @@
 
 import { fromUtf8 } from '../../base/bytes.ts'
 import type { BucketCount } from '../../core/migration/evidence.ts'
+import type { MinioLimits } from '../../core/migration/settings.ts'
 import { type RemoteAcl, readAcl, readLegalHold, readRetention, readTags } from '../../core/s3/client/attributes.ts'
 import { checkRoot, invalidAnswer, readDocument, rootName } from '../../core/s3/client/document.ts'
 import { S3Failure } from '../../core/s3/client/failure.ts'
@@ -27,6 +28,7 @@ import { minioCount, rgwCount } from './bucket-count.ts'
 import { type CallOptions, readBody, type S3Connection } from './connection.ts'
 import { detectMinio } from './detect-minio.ts'
 import { GenerationLister } from './generations.ts'
+import { minioLimits } from './minio-limits.ts'
 
 export interface ObjectName {
   readonly key: string
@@ -123,6 +125,10 @@ export class S3Reader {
 
   isMinio(bucket: string, options: CallOptions): Promise<boolean> {
     return detectMinio(this.#connection, bucket, this.root, options)
+  }
+
+  minioLimits(bucket: string, options: CallOptions): Promise<MinioLimits> {
+    return minioLimits(this.#connection, bucket, this.root, options)
   }
 
   /** The store's own count of the whole bucket. Undefined if it has none, or if a right or a proxy withholds it. */

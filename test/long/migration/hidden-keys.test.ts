@@ -66,7 +66,7 @@ for (const drives of [1, 4, 8]) {
       }
       for (const key of ['data/', 'report/']) await put(Bucket, key)
       await migrate(`start files ${from} --wait`)
-      const { equal, evidence, proof } = JSON.parse(await migrate('finish files --json')) as FinishReport
+      const { equal, evidence, proof } = JSON.parse(await migrate('finish files --json', 1)) as FinishReport
       // A folder object reveals only the keys of its own erasure set. MinIO draws the sets anew for each deployment.
       const isInFirstSet = (key: string) => existsSync(join(site.root, 'minio/drive1', Bucket, key, 'xl.meta'))
       const reachable = covered.filter((key) => {
@@ -90,7 +90,7 @@ for (const drives of [1, 4, 8]) {
       await migrate(`start later --from ${minio.origin}/later --wait`)
       await put('later', 'a')
       expect(await migrate('verify later', 1)).to.include('the source has it, but does not list it')
-      expect(await migrate('finish later --skip-parked'))
+      expect(await migrate('finish later --skip-parked', 1))
         .to.match(/a\/c\/d .*no longer lists it/)
         .and.include('can hide keys')
       expect(await site.run('cat later/a/b')).to.equal('a/b')

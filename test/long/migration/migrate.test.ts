@@ -74,7 +74,7 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
     await minio.client.send(new CreateBucketCommand({ Bucket: 'late' }))
     const report = await migrate('finish --all --json', 1)
     const { buckets, leftBehind } = JSON.parse(report) as { buckets: { equal: boolean }[]; leftBehind: unknown }
-    expect(leftBehind).to.deep.equal([{ source: `${minio.origin}/late`, existsHere: false }])
+    expect(leftBehind).to.deep.equal([{ source: `${minio.origin}/late`, existsHere: false, hasArrived: false }])
     await minio.client.send(new DeleteBucketCommand({ Bucket: 'late' }))
     expect(await migrate('verify --all', 3)).to.include('there is no migration')
     expect(buckets.map(({ equal }) => equal)).to.deep.equal([true, true])

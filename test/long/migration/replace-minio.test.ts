@@ -105,3 +105,30 @@ requires('minio').describe('a migration from MinIO behind a proxy that replaces 
     }
   }).timeout(100_000)
 })
+
+requires('minio').describe('a migration from MinIO that allows only some origins', () => {
+  const machine = testMachines()
+
+  it('allows only those, and exits with 1 only if it leaves something behind', async () => {
+    const server = machine('a')
+    await server.start(['--init', '--single'])
+    mkdirSync(machine.path('minio'), { recursive: true })
+    const minio = await startMinio(machine.path('minio'), { origins: 'https://app.example,https://*.app.example' })
+    try {
+      for (const Bucket of ['files', 'covered']) await minio.client.send(new CreateBucketCommand({ Bucket }))
+      await minio.client.send(new PutObjectCommand({ Bucket: 'files', Key: 'a', Body: 'text' }))
+      for (const Key of ['report', 'report/', 'report/2025'])
+        await minio.client.send(new PutObjectCommand({ Bucket: 'covered', Key, Body: new Uint8Array(0) }))
+      const words = ['migrate', 'start', '--all', '--from', minio.origin, '--dir', server.dir]
+      expect((await spawnCli(words, { env: minio.environment }).ended).code).to.equal(0)
+      await server.ok('migrate finish files')
+      expect(await server.ok('bucket show files'))
+        .to.include('from https://app.example, https://*.app.example')
+        .and.not.include('every origin')
+      const { code, stdout } = await server.cli('migrate finish covered')
+      expect([code, stdout.includes('Left behind: any keys that the source hides')], stdout).to.eql([1, true])
+    } finally {
+      await minio.stop()
+    }
+  }).timeout(100_000)
+})

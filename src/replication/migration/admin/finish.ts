@@ -1,8 +1,9 @@
 /** Ends a migration. Each step can be repeated, so a `finish` or `cancel` that was interrupted is simply run again. */
 
 import { minioVersion } from '../../../core/auth/policy.ts'
+import { isWhole, type Shortfall, shortfallOf } from '../../../core/migration/shortfall.ts'
 import { provesEqual } from '../../../core/migration/passes.ts'
-import type { Translated } from '../../../core/migration/settings.ts'
+import { type Translated, unknownOrigins } from '../../../core/migration/settings.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
 import {
@@ -33,6 +34,9 @@ export interface FinishReport {
   readonly source: string
   /** False if the operator gave up versions, or ignored a higher count of the source. */
   readonly equal: boolean
+  /** True only if `shortfall` counts nothing. */
+  readonly complete: boolean
+  readonly shortfall: Shortfall
   readonly evidence: Evidence | null
   /** The last pass, which compared every version and found no difference. */
   readonly proof: EndedPass
@@ -82,11 +86,14 @@ async function protect(operator: Operator, job: Job): Promise<Translated & { ref
   const { store, signal } = operator
   const { bucket } = job
   const route = await routeOf(operator, job)
-  const { config, losses, plainPolicy } = await withSource(operator, route, (open) =>
+  const wanted = await withSource(operator, route, (open) =>
     sourceSettings(open(), { from: route.source.bucket, to: bucket }, 'all'),
   )
+  const { config, plainPolicy, limitsOrigins } = wanted
+  const hasOrigins = (await store.buckets.get(bucket, { signal })).config.cors !== undefined
+  const losses = wanted.losses.filter((loss) => loss !== unknownOrigins || !hasOrigins)
   const { versioning: _versioning, lifecycle: _lifecycle, ...protecting } = config
-  const refused = await applyEach({ store, bucket }, protecting, signal)
+  const refused = await applyEach({ store, bucket }, protecting, signal, limitsOrigins)
   const others = refused.filter(({ name }) => name !== 'policy')
   if (plainPolicy === undefined || others.length === refused.length) return { config, losses, refused }
   const loss = {
@@ -134,15 +141,23 @@ export async function finishMigration(
   const proof = specOf(job).proof as EndedPass
   const skipped = await parkedOf(operator, job)
   await store.admin.jobs.remove(job, { signal })
+  const allLosses = [...losses, ...refused.map(({ name, why }) => ({ what: `the setting ${name}`, why }))]
+  const shortfall = shortfallOf(
+    proof,
+    allLosses,
+    options.ignoreCount === true || specOf(job).request.ignoreCount === true,
+  )
   return {
     bucket,
     source: job.target,
     equal: proof.tally.parked === 0 && !countsMore(proof.evidence),
+    complete: isWhole(shortfall),
+    shortfall,
     evidence: proof.evidence ?? null,
     proof,
     copied: statusOf(job).copied,
     settings: Object.keys(config).filter((name) => !refused.some((one) => one.name === name)),
-    losses: [...losses, ...refused.map(({ name, why }) => ({ what: `the setting ${name}`, why }))],
+    losses: allLosses,
     skipped,
   }
 }

@@ -125,7 +125,7 @@ export async function startMigration(
   checkBucketName(bucket)
   const running = await findMigration(operator, bucket)
   const wanted = await recognized(operator, given, running && restoreOf(running))
-  const { config, losses } = await withSource(operator, wanted, async (open) => {
+  const { config, losses, limitsOrigins } = await withSource(operator, wanted, async (open) => {
     await open().probe()
     return sourceSettings(open(), { from: wanted.source.bucket, to: bucket }, 'all')
   })
@@ -142,10 +142,12 @@ export async function startMigration(
   }
   const { feed } = await applyFirst({ store, bucket }, config, signal)
   // Readers can move here before the migration is finished.
-  const refused = await applyEach({ store, bucket }, config.minioCompatible ? { minioCompatible: true } : {}, signal)
+  const { minioCompatible, cors } = config
+  const forReaders = minioCompatible ? { minioCompatible, ...(cors && { cors }) } : {}
+  const refused = await applyEach({ store, bucket }, forReaders, signal, limitsOrigins)
   const unset = refused.map(({ name, why }) => ({ what: `the setting ${name}`, why }))
   // Below cluster version 6, and in a bucket that was MinIO-compatible before.
-  if (config.minioCompatible && !config.cors && !(await store.buckets.get(bucket, { signal })).allowsAllOrigins)
+  if (minioCompatible && !limitsOrigins && !(await store.buckets.get(bucket, { signal })).allowsAllOrigins)
     unset.push(lostOrigins)
   return { job: await create(operator, wanted, feed !== undefined), losses: [...losses, ...unset] }
 }

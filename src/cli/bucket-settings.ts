@@ -1,6 +1,7 @@
 /** The settings of a bucket in words, for the CLI and the console's page. */
 
 import { idleUploadDays } from '../model/objects/bucket-config.ts'
+import { minioOriginsVariable } from '../model/objects/origins.ts'
 import type {
   BucketDetails,
   LifecycleRule,
@@ -72,7 +73,9 @@ export function describeSettings(details: BucketDetails): [string, string][] {
     ...(abortsIdleUploads
       ? [fact('idle uploads', 'lifecycle', `aborted after ${idleUploadDays} days, unless a rule covers them`)]
       : []),
-    ...(allowsAllOrigins && !config.cors ? [fact('CORS', 'cors', 'every origin, as on MinIO')] : []),
+    ...(allowsAllOrigins && !config.cors
+      ? [fact('CORS', 'cors', `every origin, as on MinIO, or those of a server's ${minioOriginsVariable}`)]
+      : []),
     ...(config.cors ?? []).map(({ methods, origins }) =>
       fact('CORS', 'cors', `${methods.join(', ')} from ${origins.join(', ')}`),
     ),

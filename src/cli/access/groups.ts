@@ -32,7 +32,7 @@ function addChanges(group: Command, surroundings: Surroundings): void {
       )
   }
   withCommon(group.command('grant <group> <level> <bucket[/prefix]>'))
-    .description('give a group rights on a bucket or a prefix: read, write, full or none')
+    .description('give a group rights on a bucket or a prefix: read, write, lock, full or none')
     .addHelpText('after', examples('holdfast group grant dev write builds'))
     .action((name: string, level: string, place: string, flags: CommonOptions) =>
       runWithStore(surroundings, flags, (run) => grant(run, 'group', name, level, place)),

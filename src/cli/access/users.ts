@@ -153,7 +153,7 @@ async function giveBuckets(
   { bucket: buckets = [], policy, group }: UserFlags,
 ): Promise<string> {
   if (buckets.length === 0 && (policy ?? group) === undefined)
-    return `\n${name} has no rights yet: run "holdfast grant ${name} read|write|full BUCKET".`
+    return `\n${name} has no rights yet: run "holdfast grant ${name} read|write|lock|full BUCKET".`
   let lines = ''
   for (const bucket of buckets) {
     await run.store.access.grant(name, 'write', bucket, run.limits)
@@ -289,12 +289,16 @@ export function addUserCommands(program: Command, surroundings: Surroundings): v
   withCommon(program.command('grant'))
     .description('give a user rights on a bucket or a prefix')
     .argument('<user>', 'name of the user')
-    .argument('<level>', 'read (list, get), write (also put, delete), full (also the bucket itself) or none')
+    .argument(
+      '<level>',
+      'read (list, get), write (also put, delete), lock (also set locks, delete unlocked versions), full (also end locks, change the bucket) or none',
+    )
     .argument('<bucket[/prefix]>', 'the prefix is literal text; end it with "/" to mean a directory')
     .addHelpText(
       'after',
       examples(
         'holdfast grant alice write photos',
+        'holdfast grant kopia lock backups',
         'holdfast grant bob read photos/public/',
         'holdfast grant bob none photos/public/',
         'holdfast grant hypervisor write .volumes/vm1/',

@@ -164,7 +164,7 @@ function addRule(
       name === 'cors' ? { cors: withOrigins(config, origins) } : { lifecycle: withUploadRule(config, days) }
     show(run, await run.store.buckets.configure(bucket, change, run.limits))
     if (name === 'cors' && allowsAllOrigins && config.cors === undefined && !origins.includes('*'))
-      warn(surroundings, `${bucket} allowed every origin, and now allows only these. --remove goes back`)
+      warn(surroundings, `${bucket} had MinIO's default origins, and now allows only these. --remove goes back`)
   })
 }
 

@@ -125,6 +125,7 @@ export const rootSecretKeyVariable = 'HOLDFAST_ROOT_SECRET_KEY'
 export const minioUserVariable = 'MINIO_ROOT_USER'
 export const minioPasswordVariable = 'MINIO_ROOT_PASSWORD'
 export const minioEncryptionVariable = 'MINIO_KMS_AUTO_ENCRYPTION'
+export const minioRootAccessVariable = 'MINIO_API_ROOT_ACCESS'
 export const tokenVariable = 'HOLDFAST_TOKEN'
 export const bucketsVariable = 'HOLDFAST_BUCKETS'
 /** Variables of `holdfast server` that are not options. */
@@ -134,6 +135,7 @@ export const serverVariables: readonly string[] = [
     `${name}_FILE`,
   ]),
   minioEncryptionVariable,
+  minioRootAccessVariable,
   bucketsVariable,
   tokenVariable,
 ]

@@ -9,7 +9,7 @@ import type { AccessPage, GroupPage, Warned } from '../protocol.ts'
 import type { Input } from './input.ts'
 
 const keyLifetimeMaxMs = 36_500 * 86_400_000
-const levels = ['read', 'write', 'full', 'none'] as const
+const levels = ['read', 'write', 'lock', 'full', 'none'] as const
 
 function expiryOf(input: Input): number | undefined {
   const time = input.optional('expires').trim()

@@ -75,6 +75,14 @@ const read = [
   's3:GetObjectVersionTagging',
 ]
 const write = [...read, ...upload, 's3:PutObjectTagging', 's3:DeleteObject', 's3:DeleteObjectTagging']
+/** Without `s3:BypassGovernanceRetention`, a retention can only grow, and only a version without a lock can be deleted. */
+const lock = [
+  ...write,
+  's3:PutObjectRetention',
+  's3:DeleteObjectVersion',
+  's3:PutObjectVersionTagging',
+  's3:DeleteObjectVersionTagging',
+]
 /** Clients read these to learn what a bucket supports. None names a user or a key. */
 const features = [
   's3:GetBucketLocation',
@@ -90,7 +98,9 @@ const features = [
 const ofWholeBucket = ['s3:GetBucketAcl', 's3:GetLifecycleConfiguration']
 /** Libraries for file storage set an ACL after a copy. These share nothing. */
 const privateAcl = { Condition: { StringEquals: { 's3:x-amz-acl': ['private', 'bucket-owner-full-control'] } } }
-const objectActions = { read, write, full: ['s3:*'] } as const
+/** One action both sets and lifts a legal hold. */
+const holdOn = { Condition: { StringEquals: { 's3:object-lock-legal-hold': 'ON' } } }
+const objectActions = { read, write, lock, full: ['s3:*'] } as const
 
 /** The prefix is literal text. With a prefix, even `full` gives no right to change the bucket itself. */
 export function grantPolicy(grant: Grant): Policy {
@@ -106,7 +116,8 @@ export function grantPolicy(grant: Grant): Policy {
       allow(objectActions[level], objects),
       { ...allow(list, itself), ...limit },
       allow(prefix === '' ? [...features, ...ofWholeBucket] : features, itself),
-      ...(level === 'write' ? [{ ...allow(['s3:PutObjectAcl'], objects), ...privateAcl }] : []),
+      ...(level === 'write' || level === 'lock' ? [{ ...allow(['s3:PutObjectAcl'], objects), ...privateAcl }] : []),
+      ...(level === 'lock' ? [{ ...allow(['s3:PutObjectLegalHold'], objects), ...holdOn }] : []),
     ),
   )
 }

@@ -17,7 +17,7 @@ import {
   objectResource,
 } from '../../core/auth/request.ts'
 import { S3Error } from '../../core/s3/errors.ts'
-import { type Grant, isUserName } from '../../model/access/rules.ts'
+import { type Grant, grantLevelsByStrength, isUserName } from '../../model/access/rules.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -54,17 +54,25 @@ interface Question {
   readonly decideBy: (signer: Signer | undefined, bucket: KnownBucket | undefined) => boolean
 }
 
+interface MissingGrant extends Grant {
+  /** The user has rights on a part of the bucket, as it is meant to. */
+  readonly isConfined: boolean
+  /** The bucket has object lock. */
+  readonly hasLocks: boolean
+}
+
 /** The caller lacks a right. */
 export class Denied extends S3Error {
   readonly action: string
-  /** Undefined if no grant would help. `isConfined`: the user has rights on a part of the bucket, as it is meant to. */
-  readonly missing: (Grant & { readonly isConfined: boolean }) | undefined
+  /** Undefined if no grant would help. */
+  readonly missing: MissingGrant | undefined
 
   constructor(signer: Signer | undefined, action: string, missing?: Denied['missing']) {
     const who = signer === undefined ? 'An anonymous caller' : `User ${signer.user.name}`
+    const advice = missing?.level === 'lock' ? ' The grant "lock" allows it.' : ''
     super(
       'AccessDenied',
-      `Access Denied. ${who} is not allowed ${action} here${signer?.scope ? ' with this scoped key' : ''}.`,
+      `Access Denied. ${who} is not allowed ${action} here${signer?.scope ? ' with this scoped key' : ''}.${advice}`,
     )
     this.action = action
     this.missing = missing
@@ -143,12 +151,8 @@ export class GatewayAccess {
     if (signer === undefined || !isBucketName(name)) return undefined
     const known = needsBucket ? this.#buckets.cached(name)?.value : undefined
     const isConfined = reachesPartOf(signer.policies, name, context)
-    const grants = (['read', 'write', 'full'] as const).map((level) => ({
-      level,
-      bucket: name,
-      prefix: '',
-      isConfined,
-    }))
+    const hasLocks = known?.details.config.objectLock !== undefined
+    const grants = grantLevelsByStrength.map((level) => ({ level, bucket: name, prefix: '', isConfined, hasLocks }))
     return grants.find((grant) => decideBy({ ...signer, policies: [...signer.policies, grantPolicy(grant)] }, known))
   }
 

@@ -1,6 +1,7 @@
 /** What the S3 server gives an operation, and what the operation returns. */
 
 import type { Context, Effect } from '../../core/auth/request.ts'
+import type { Site } from '../../core/s3/request/head.ts'
 import type { Xml, XmlElement } from '../../core/s3/xml.ts'
 import type { Checksum, ChecksumAlgorithm, Owner } from '../../model/objects/attributes.ts'
 import type { CreateDigest } from '../../ports/compute/digests.ts'
@@ -97,6 +98,10 @@ export interface S3Call extends Authorizer {
   readonly publicUrl?: (() => string | undefined) | undefined
   /** The host names the bucket, and the path only the key. */
   readonly isVirtualHost?: boolean
+  /** Limits the origins of buckets that would allow all of them. Undefined: there is no limit. */
+  readonly isDefaultOrigin?: ((origin: string) => boolean) | undefined
+  /** The host names that the gateway knows as its own. */
+  readonly site?: Pick<Site, 'domains'> | undefined
   /** The client used HTTPS, to the gateway or to a trusted proxy. */
   readonly isTls: boolean
   /** The client's address, also behind a trusted proxy, is a loopback address. */
@@ -156,7 +161,7 @@ export interface Operation {
 
 /** Gives further headers for the answer or error of a request that has an `Origin`. The call may be unauthenticated. */
 export type CorsHook = (
-  call: Pick<S3Call, 'method' | 'bucketName' | 'headers' | 'bucket'>,
+  call: Pick<S3Call, 'method' | 'bucketName' | 'headers' | 'bucket' | 'isDefaultOrigin'>,
 ) => Promise<Readonly<Record<string, string | undefined>> | undefined>
 
 /** The URL of the call's bucket, for a `Location` field. */

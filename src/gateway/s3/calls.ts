@@ -30,6 +30,8 @@ export interface CallParts extends DigestParts {
   readonly limits: RequestLimits
   readonly region: string
   readonly publicUrl?: S3Call['publicUrl']
+  readonly isDefaultOrigin?: S3Call['isDefaultOrigin']
+  readonly site?: S3Call['site']
 }
 
 /** What is known of a request so far. The access log reads it at the end. */
@@ -196,6 +198,8 @@ export class Calls {
       signedHeaders: claim?.signedHeaders,
       origin: `${isTls ? 'https' : 'http'}://${head.headers['host'] ?? ''}`,
       publicUrl: this.#parts.publicUrl,
+      isDefaultOrigin: this.#parts.isDefaultOrigin,
+      site: this.#parts.site,
       isVirtualHost: head.isVirtualHost,
       isTls,
       sourceIp,

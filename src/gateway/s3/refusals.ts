@@ -1,13 +1,14 @@
 /**
  * Explains a refused request to the operator, because applications hide S3's errors.
  *
- * Invariant: a command has only names that were checked, and quotes them. No command makes data public.
+ * Invariant: a command has only names that were checked, and quotes them. No command makes data public, or lets a key
+ * end a lock.
  */
 
 import { shellWord } from '../../base/shell-word.ts'
 import type { S3Error } from '../../core/s3/errors.ts'
 import { virtualHostCommand } from '../../model/endpoint/names.ts'
-import { isOrigin } from '../../model/objects/origins.ts'
+import { isOrigin, minioOriginsVariable } from '../../model/objects/origins.ts'
 import type { RefusalGroup } from '../../model/usage/refusals.ts'
 import { Denied, type GatewayAccess, isBucketName } from '../access/gateway-access.ts'
 import { Throttled } from '../access/request-limits.ts'
@@ -45,9 +46,13 @@ function causeOfDenial({ action, missing }: Denied, { key, user, bucket }: Names
     if (access.knowsBucket(bucket)) return cause('the bucket exists, and this key has no right to its objects', grant)
     return cause('the user may not create this bucket', bucket && `${line(['holdfast', 'mb', bucket])} && ${grant}`)
   }
-  const { level, isConfined } = missing
+  const { level, isConfined, hasLocks } = missing
   const lack = `the user lacks ${action} in bucket ${missing.bucket}`
   if (level === 'full' && action.startsWith('s3:Get')) return cause(`${lack}. Most clients work without it`, '')
+  if (level === 'full' && hasLocks) {
+    const why = 'The only grant that allows it would also let this key end locks'
+    return cause(`${lack}. ${why}: use an administrator's key, or a policy with this one action`, '')
+  }
   if (isConfined) {
     const command = line(['holdfast', 'grant', user, level, `${missing.bucket}/PREFIX`])
     return cause(`${lack}, where it has rights on some keys only`, command)
@@ -122,11 +127,16 @@ export function refusalOf(progress: Progress, failure: S3Error, access: Buckets)
 }
 
 /** For a request with an `Origin` whose answer does not allow it. Undefined unless a browser blocks that answer. */
-export function corsRefusalOf(progress: Progress, access: Buckets): RefusalGroup | undefined {
+export function corsRefusalOf(progress: Progress, access: Buckets, isByVariable: boolean): RefusalGroup | undefined {
   const { origin = '', 'sec-fetch-mode': mode, 'sec-fetch-site': site } = progress.head?.headers ?? {}
   const isBlocked = progress.request.method === 'OPTIONS' || (mode === 'cors' && site !== 'same-origin')
   const caller = callerOf(progress, access)
   if (!isBlocked || !isOrigin(origin) || !access.knowsBucket(caller.bucket)) return undefined
+  if (isByVariable) {
+    // A rule for this origin would replace the variable's origins in the bucket.
+    const reason = `${minioOriginsVariable} does not allow a page at ${origin}: add it there, and restart the server`
+    return { ...caller, code: 'Cors', subject: origin, reason, command: '' }
+  }
   const reason = `the bucket's CORS rules do not allow this request of a page at ${origin}`
   const command = line(['holdfast', 'bucket', 'cors', caller.bucket, '--allow', origin])
   return { ...caller, code: 'Cors', subject: origin, reason, command }

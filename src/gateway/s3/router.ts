@@ -8,6 +8,7 @@
 import { S3Error } from '../../core/s3/errors.ts'
 import { type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
 import { subresources } from '../../core/s3/request/subresources.ts'
+import { unknownHost, unknownHostAdvice } from './buckets/unknown-host.ts'
 import type { Operation } from './call.ts'
 import { refuseMinioExtensions } from './minio/refusals.ts'
 
@@ -48,7 +49,7 @@ export class Router {
     this.#operations = { service: of('service'), bucket: of('bucket'), object: of('object') }
   }
 
-  /** Throws NotImplemented, MethodNotAllowed or InvalidArgument. */
+  /** Throws NotImplemented, MethodNotAllowed, InvalidRequest or InvalidArgument. */
   route(request: Routed): Operation {
     const { method, query } = request
     // A presigned copy has its source in the query. As a put, it would store an empty object.
@@ -67,10 +68,12 @@ export class Router {
       const isSelected = subresource === named || (named === undefined && query.has(subresource ?? ''))
       if (isSelected && (when === undefined || when({ headers, query }))) return operation
     }
+    if (target === 'service' && named !== undefined) throw unknownHost(`has the subresource ${named} of a bucket`)
     const siblings = operations.filter(({ subresource }) => subresource === named)
     if (named !== undefined && siblings.length === 0 && method !== 'HEAD')
       throw notImplemented(`The subresource ${named}`)
-    throw new S3Error('MethodNotAllowed', 'The specified method is not allowed against this resource.', {
+    const cause = target === 'service' ? ` It needs a bucket, but ${unknownHostAdvice}` : ''
+    throw new S3Error('MethodNotAllowed', `The specified method is not allowed against this resource.${cause}`, {
       fields: { Method: method, ResourceType: target.toUpperCase() },
       headers: { allow: [...new Set(siblings.map((one) => one.method))].sort().join(', ') },
     })

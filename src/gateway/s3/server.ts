@@ -1,7 +1,7 @@
 /**
  * The path of an S3 request: read its head, authenticate, route, run the operation, and answer.
  *
- * Invariants: every answer has a request id. No body is asked for before the operation reads it, which it does after
+ * Invariants: every answer has a request id and varies by origin. No body is asked for before the operation reads it, which it does after
  * authorizing. A download starts only when its first piece has been read, so an early failure is a proper error.
  */
 
@@ -21,6 +21,7 @@ import type { RawWebRequest, WebDownload, WebPage, WebStream } from '../../ports
 import { Throttled } from '../access/request-limits.ts'
 import { UntrustedProxy } from '../access/untrusted-proxy.ts'
 import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
+import { isOutsideDefault } from './buckets/cors.ts'
 import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
 import { type CallParts, Calls, type Progress } from './calls.ts'
 import { ErrorShare } from './error-share.ts'
@@ -135,7 +136,11 @@ export class S3Server {
 
   #headers({ id, head }: Served): Record<string, string> {
     const isBucket = head !== undefined && head.bucket !== '' && head.key === ''
-    return isBucket ? { 'x-amz-request-id': id, 'x-amz-bucket-region': this.#parts.region } : { 'x-amz-request-id': id }
+    // A browser asks for an image without an Origin, and would reuse that answer for a fetch. The bucket's present rules
+    // do not decide this, because a cached answer outlives them.
+    const headers: Record<string, string> = { 'x-amz-request-id': id, vary: 'Origin' }
+    if (isBucket) headers['x-amz-bucket-region'] = this.#parts.region
+    return headers
   }
 
   get #silenceMs(): number {
@@ -185,12 +190,16 @@ export class S3Server {
     { method, bucket: bucketName, headers: given }: RequestHead,
     answer: Answer,
   ): Promise<Answer> {
-    const { cors, access, clock } = this.#parts
+    const { cors, access, clock, isDefaultOrigin } = this.#parts
     const facts = { bucketName, key: '', headers: given, query: new Map<string, string>(), isTls: false }
     const { bucket } = access.authorizer({ ...facts, signer: undefined, sourceIp: undefined, nowMs: clock.wallMs() })
     const headers = { ...answer.headers }
-    addHeaders(headers, await cors({ method, bucketName, headers: given, bucket }).catch(() => undefined))
-    if (headers['access-control-allow-origin'] === undefined) this.#refused(corsRefusalOf(served, access))
+    const call = { method, bucketName, headers: given, bucket, isDefaultOrigin }
+    addHeaders(headers, await cors(call).catch(() => undefined))
+    if (headers['access-control-allow-origin'] === undefined) {
+      const details = isDefaultOrigin && access.knowsBucket(bucketName) && (await bucket().catch(() => undefined))
+      this.#refused(corsRefusalOf(served, access, details ? isOutsideDefault(call, details) : false))
+    }
     return { ...answer, headers }
   }
 

@@ -1,6 +1,7 @@
 /** One process's share of a gateway: its client of the cluster and its S3 port. */
 
 import { copiesNeeded } from '../../core/meta/objects/acks.ts'
+import { minioOriginTest } from '../../core/s3/buckets/cors.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import { shedSignal } from '../../drivers/http/http-shed.ts'
 import { listenRawWeb, type WebOptions, type WebServer } from '../../drivers/http/http-web.ts'
@@ -122,7 +123,8 @@ async function listen(
   const hashing = new HashThreads(env.clock)
   cleanups.add(() => hashing.close())
   const createDigest = await createDigests()
-  const s3 = new S3Server({ ...env, ...parts, meter, limits, createDigest, hashing, ...overrides })
+  const isDefaultOrigin = settings.defaultOrigins && minioOriginTest(settings.defaultOrigins)
+  const s3 = new S3Server({ ...env, ...parts, meter, limits, createDigest, hashing, isDefaultOrigin, ...overrides })
   const watch: ClusterWatch = new ClusterWatch(env, {
     store,
     meta: connection.meta,

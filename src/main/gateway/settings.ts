@@ -9,6 +9,7 @@ import { isMachineName, machineNameRule } from '../../model/disks/machine.ts'
 import { isDnsName } from '../../model/endpoint/names.ts'
 import { gatewayIdRule, gatewayWorkersMax } from '../../model/gateways/gateways.ts'
 import { isNodeId } from '../../model/ids.ts'
+import { minioOriginsOf, minioOriginsVariable } from '../../model/objects/origins.ts'
 import { type WriteConcern, writeConcerns } from '../../model/states.ts'
 import {
   invalidFlag,
@@ -51,6 +52,8 @@ export interface ServingSettings extends Pick<ServiceSettings, 'connection' | 't
   readonly grpcListen?: string | undefined
   readonly domains: readonly string[]
   readonly trustedProxies: readonly string[]
+  /** The patterns that limit buckets which would allow every origin. */
+  readonly defaultOrigins?: readonly string[] | undefined
   readonly serverDir?: string | undefined
   readonly region: string
   readonly zone?: string | undefined
@@ -125,6 +128,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     grpcListen,
     domains: listOf('domain', flags.domain, isDnsName, 'give a host name without a port, such as s3.example.com'),
     trustedProxies: listOf('trusted-proxy', flags.trustedProxy, isRange, 'give an IP address or a CIDR range'),
+    defaultOrigins: minioOriginsOf(environment[minioOriginsVariable]),
     region,
     serverDir: flags.serverDir,
     zone: flags.zone,

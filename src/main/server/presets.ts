@@ -11,6 +11,7 @@ import {
   rootSecretKeyVariable,
   minioEncryptionVariable,
   minioPasswordVariable,
+  minioRootAccessVariable,
   minioUserVariable,
 } from '../../config/options/server.ts'
 import { checkAccessKeyId, checkSecret, secretLengthMin } from '../../model/access/rules.ts'
@@ -21,7 +22,7 @@ import type { Store } from '../../sdk/api/types.ts'
 import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import { openStore } from '../open-store.ts'
-import { wantsEncryption } from './setup/minio-variables.ts'
+import { forbidsRootKey, wantsEncryption } from './setup/minio-variables.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 
 const retryMs = 500
@@ -31,6 +32,8 @@ export interface Presets {
   readonly rootKey: Credentials | undefined
   /** `rootKey` comes from MinIO's variables. */
   readonly isMinioKey?: true
+  /** MinIO's variables give a key, and also forbid its use. */
+  readonly forbidsMinioKey?: true
   /** New buckets get default encryption. */
   readonly encrypts?: true
   readonly buckets: readonly string[]
@@ -92,7 +95,16 @@ function minioKeyOf(environment: Environment, isInit: boolean, warnings: string[
 export function readPresets(environment: Environment, isInit = true): Presets {
   const warnings: string[] = []
   const ownKey = keyOf(environment, valueOf, rootAccessKeyVariable, rootSecretKeyVariable)
-  const rootKey = ownKey ?? minioKeyOf(environment, isInit, warnings)
+  const givenKey = ownKey ?? minioKeyOf(environment, isInit, warnings)
+  const forbidsMinioKey = givenKey !== ownKey && forbidsRootKey(environment)
+  // A cluster that has the key may have no other administrator, so only a new one does without it.
+  const rootKey = forbidsMinioKey && isInit ? undefined : givenKey
+  if (forbidsMinioKey) {
+    const effect = isInit
+      ? `${minioUserVariable} gives no key, and the administrator gets a random one`
+      : `it keeps only a new cluster from taking the key of ${minioUserVariable}. If "holdfast key ls" shows that key, revoke it`
+    warnings.push(`${minioRootAccessVariable} is off: ${effect}`)
+  }
   const names = (environment[bucketsVariable] ?? '').split(',').map((name) => name.trim())
   if (rootKey !== undefined && rootKey.secretAccessKey.length < secretLengthMin) {
     const variable = ownKey ? rootSecretKeyVariable : minioPasswordVariable
@@ -101,6 +113,7 @@ export function readPresets(environment: Environment, isInit = true): Presets {
   return {
     rootKey,
     ...(rootKey !== ownKey && { isMinioKey: true }),
+    ...(forbidsMinioKey && { forbidsMinioKey }),
     ...(wantsEncryption(environment) && { encrypts: true }),
     buckets: [...new Set(names)]
       .filter((name) => name !== '')
@@ -184,11 +197,11 @@ export async function createBuckets(
 
 /** The warnings for a machine whose data directory has its keys. */
 export function presetWarnings(
-  { rootKey, isMinioKey, warnings }: Presets,
+  { rootKey, isMinioKey, forbidsMinioKey, warnings }: Presets,
   dir: string,
   state: SavedState,
 ): readonly string[] {
-  if (isMinioKey && state.current.minioKey !== undefined) return warnings
+  if (forbidsMinioKey || (isMinioKey && state.current.minioKey !== undefined)) return warnings
   const { accessKeyId, secretAccessKey } = (rootKey && readAdminKey(securityFiles(dir).adminKey)) ?? {}
   if (accessKeyId === rootKey?.accessKeyId && secretAccessKey === rootKey?.secretAccessKey) return warnings
   const advice = 'change keys with "holdfast key add" and "holdfast key revoke"'

@@ -274,7 +274,8 @@ export function denial(principal: UserPrincipal | NodePrincipal, need: Need): St
     )
   }
   const isScoped = principal.kind === 'user' && principal.scope !== undefined
-  const advice = `${isScoped ? "check this key's policy, or " : ''}ask an administrator for a grant or a policy`
+  const grant = action === 's3:PutObjectRetention' || action === 's3:DeleteObjectVersion' ? 'the grant lock' : 'a grant'
+  const advice = `${isScoped ? "check this key's policy, or " : ''}ask an administrator for ${grant} or a policy`
   return new StoreError(
     'PERMISSION_DENIED',
     principal.kind === 'user'

@@ -15,6 +15,7 @@ import {
   isExtendedAlgorithm,
   s3Version,
 } from '../../model/objects/attributes.ts'
+import { lockGrantVersion } from '../../model/access/rules.ts'
 import { directoryVersion } from '../../model/archive/place.ts'
 import { archiveVersion, isArchiveKind, migrationVersion } from '../../model/replication/jobs.ts'
 
@@ -41,6 +42,7 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
   if ('of' in command && command.of === 'migration') requireVersion(migrationVersion, rules.version)
   if ('of' in command && isArchiveKind(command.of)) requireVersion(archiveVersion, rules.version)
   if ('of' in command && command.of === 'archive-test') requireVersion(directoryVersion, rules.version)
+  if (grantsLock(command)) requireVersion(lockGrantVersion, rules.version)
   if (command.kind === 'commit' && (rules.version ?? s3Version) < s3Version) {
     for (const { key } of command.operations) checkStrictKey(key)
   }
@@ -70,6 +72,12 @@ export function requireVersion(needed: number, version: number | undefined): voi
 export function withStorableChecksum<T extends Digests>(digests: T, version = 0): T {
   if (version >= extendedChecksumsVersion || !isExtendedAlgorithm(digests.checksum?.algorithm ?? '')) return digests
   return { ...digests, checksum: undefined }
+}
+
+function grantsLock(command: Command): boolean {
+  if (command.kind === 'setGrant') return command.level.includes('lock')
+  const isOfGroup = command.kind === 'createGroup' || command.kind === 'changeGroup'
+  return isOfGroup && command.grants.some(({ level }) => level.includes('lock'))
 }
 
 function grows(command: Command, freesSpace: boolean): boolean {

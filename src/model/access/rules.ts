@@ -44,9 +44,18 @@ export function isBuiltInPolicy(name: string): name is BuiltInPolicyName {
 }
 
 /** Stored by position, so levels may only be appended. */
-export const grantLevels = ['read', 'write', 'full'] as const
-/** `read`: list and get. `write`: list, get, put and delete. `full`: also create, delete and configure the bucket. */
+export const grantLevels = ['read', 'write', 'full', 'lock'] as const
+/**
+ * `read`: list and get. `write`: also put and delete. `lock`: also set and extend locks, and delete versions that have
+ * none. `full`: also end locks, and create, delete and configure the bucket.
+ */
 export type GrantLevel = (typeof grantLevels)[number]
+
+/** Each level allows all that those before it do. */
+export const grantLevelsByStrength: readonly GrantLevel[] = ['read', 'write', 'lock', 'full']
+
+/** The cluster version that can store the level `lock`. */
+export const lockGrantVersion = 7
 
 /** Rights on one bucket, or on its keys that start with `prefix`. */
 export interface Grant {
@@ -142,7 +151,7 @@ export function enteredSecret(text: string): string {
 
 export function checkGrantLevel(level: string): asserts level is GrantLevel | 'none' {
   if (level === 'none' || grantLevels.some((known) => known === level)) return
-  invalid(`grant level ${quote(level)} is unknown: use read, write, full or none`)
+  invalid(`grant level ${quote(level)} is unknown: use read, write, lock, full or none`)
 }
 
 export function checkGrantPlace(bucket: string, prefix: string): void {

@@ -10,7 +10,8 @@ import { useRights } from '../session.ts'
 const levels = [
   ['read', 'read: list and download'],
   ['write', 'write: also upload and delete'],
-  ['full', 'full: also create and delete the bucket'],
+  ['lock', 'lock: also lock objects and delete unlocked versions'],
+  ['full', 'full: also end locks, and configure and delete the bucket'],
 ] as const
 
 export function optionsOf(policies: readonly PolicyEntry[]): (readonly [string, string])[] {

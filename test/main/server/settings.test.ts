@@ -9,6 +9,7 @@ import { serverOptions } from '../../../src/config/options/server.ts'
 import { addressesOf, choosePlace, ownAddresses } from '../../../src/main/server/addresses.ts'
 import { countsOf } from '../../../src/main/server/checks/processes.ts'
 import { readPresets } from '../../../src/main/server/presets.ts'
+import { variablesLeftInShell } from '../../../src/main/server/setup/minio-variables.ts'
 import { type ServerSettings, serverSettings } from '../../../src/main/server/settings.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { publicEntry } from '../../../src/main/server/endpoint/published.ts'
@@ -143,6 +144,17 @@ describe('the presets of holdfast server', () => {
     expect(readPresets(minio).rootKey?.secretAccessKey).to.equal('from a file')
     const own = readPresets({ ...minio, ...id, HOLDFAST_ROOT_SECRET_KEY: 'eight$88' })
     expect([own.rootKey?.accessKeyId, own.isMinioKey]).to.eql(['admin', undefined])
+  })
+
+  it('give a new cluster no key that MinIO would refuse', () => {
+    const minio = { MINIO_ROOT_USER: 'minioadmin', MINIO_ROOT_PASSWORD: 'minioadmin', MINIO_API_ROOT_ACCESS: 'off' }
+    expect(readPresets(minio)).to.include({ rootKey: undefined, forbidsMinioKey: true })
+    expect(readPresets(minio, false).warnings.join()).to.include('revoke it')
+  })
+
+  it('are named if systemd would start the server without them', () => {
+    const warnings = variablesLeftInShell({ MINIO_ROOT_USER: 'abc', MINIO_API_CORS_ALLOW_ORIGIN: 'https://a.example' })
+    expect(warnings.join()).to.include('does not get MINIO_API_CORS_ALLOW_ORIGIN:')
   })
 
   it('let faulty variables of MinIO stop only the creation of a cluster', () => {

@@ -1,6 +1,7 @@
 /** Matches a browser's request against the CORS rules of a bucket. The first matching rule decides. */
 
 import type { CorsRule } from '../../../model/objects/bucket-config.ts'
+import { matches as matchesPattern, parsePattern } from '../../auth/pattern.ts'
 import { present } from './fields.ts'
 
 /** Keeps a cache from giving one origin's answer to another. */
@@ -19,6 +20,17 @@ function matches(pattern: string, text: string): boolean {
   if (at === -1) return pattern === text
   const [start, end] = [pattern.slice(0, at), pattern.slice(at + 1)]
   return text.length >= start.length + end.length && text.startsWith(start) && text.endsWith(end)
+}
+
+/** A test for the patterns of MinIO's setting. Each may have any number of `*` and `?`. */
+export function minioOriginTest(patterns: readonly string[]): (origin: string) => boolean {
+  const parsed = patterns.map((text) =>
+    parsePattern(
+      text.replaceAll('$', () => `\${$}`),
+      'an origin',
+    ),
+  )
+  return (origin) => parsed.some((pattern) => matchesPattern(pattern, origin, {}))
 }
 
 function joined(values: readonly string[]): string | undefined {

@@ -32,8 +32,11 @@ export interface StsRequest {
   readonly token: string
 }
 
-export function isStsRequest({ bucket, method, query }: RequestHead): boolean {
-  return bucket === '' && (method === 'POST' || (method === 'GET' && query.has('Action')))
+export function isStsRequest({ bucket, method, query, headers }: RequestHead): boolean {
+  if (bucket !== '') return false
+  if (query.has('Action')) return method === 'POST' || method === 'GET'
+  // A batch delete or an upload form is for a bucket that the host name did not give.
+  return method === 'POST' && !query.has('delete') && !/^multipart\/form-data/i.test(headers['content-type'] ?? '')
 }
 
 function invalid(message: string): never {

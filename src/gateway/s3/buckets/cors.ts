@@ -7,8 +7,17 @@ import { minioCorsRule } from '../../../model/objects/origins.ts'
 import type { BucketDetails, CorsRule } from '../../../sdk/api/bucket-types.ts'
 import type { CorsHook, S3Call, S3Response } from '../call.ts'
 
-function rulesOf({ config, allowsAllOrigins }: BucketDetails): readonly CorsRule[] | undefined {
-  return config.cors ?? (allowsAllOrigins && [minioCorsRule])
+type OriginCall = Pick<S3Call, 'headers' | 'isDefaultOrigin'>
+
+/** True if the bucket has MinIO's default for browsers, and the gateway's limit on that default excludes the origin. */
+export function isOutsideDefault({ headers, isDefaultOrigin }: OriginCall, bucket: BucketDetails): boolean {
+  const hasDefault = bucket.config.cors === undefined && bucket.allowsAllOrigins === true
+  return hasDefault && isDefaultOrigin?.(headers['origin'] ?? '') === false
+}
+
+function rulesOf(call: OriginCall, bucket: BucketDetails): readonly CorsRule[] | undefined {
+  if (isOutsideDefault(call, bucket)) return []
+  return bucket.config.cors ?? (bucket.allowsAllOrigins && [minioCorsRule])
 }
 
 export async function preflight(call: S3Call): Promise<S3Response> {
@@ -17,7 +26,7 @@ export async function preflight(call: S3Call): Promise<S3Response> {
   if (method === undefined || !corsMethods.some((one) => one === method)) {
     throw new S3Error('BadRequest', `Access-Control-Request-Method must be one of ${corsMethods.join(', ')}.`)
   }
-  const rules = call.bucketName === '' ? undefined : rulesOf(await call.bucket())
+  const rules = call.bucketName === '' ? undefined : rulesOf(call, await call.bucket())
   const allowing = allowingHeaders(rules ?? [], { origin, method, headers })
   if (allowing !== undefined) return { headers: allowing }
   const reason =
@@ -31,6 +40,7 @@ export const corsHeaders: CorsHook = async (call) => {
   const { origin, 'access-control-request-method': method = call.method } = call.headers
   if (origin === undefined || call.bucketName === '' || call.method === 'OPTIONS') return {}
   // The operation itself reports a missing bucket or an unreachable cluster.
-  const rules = await call.bucket().then(rulesOf, () => undefined)
+  const bucket = await call.bucket().catch(() => undefined)
+  const rules = bucket && rulesOf(call, bucket)
   return rules === undefined ? {} : (allowingHeaders(rules, { origin, method }) ?? corsVary)
 }

@@ -5,10 +5,9 @@ import { ownerXml } from '../../../core/s3/objects/acl.ts'
 import { element, root } from '../../../core/s3/xml.ts'
 import type { S3Call, S3Response } from '../call.ts'
 import { isoDate } from '../objects/shared/response-headers.ts'
+import { checkHostNamesNoBucket, checkListsBuckets } from './unknown-host.ts'
 
 const pageMax = 10_000
-const unknownHost =
-  'The request lists objects, but this server finds no bucket in its host name. Use path style. For BUCKET.NAME, run "holdfast address set --name NAME" and "holdfast defaults set --virtual-host on".'
 
 function limitOf(text = String(pageMax)): number {
   if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= pageMax) return Number(text)
@@ -29,9 +28,9 @@ async function regionOf(call: S3Call, name: string): Promise<string | undefined>
 
 /** The continuation token is the name of the last bucket of a page. */
 export async function listBuckets(call: S3Call): Promise<S3Response> {
-  // A client would take the list of buckets for an empty list of objects.
-  if (call.query.has('list-type')) throw new S3Error('InvalidRequest', unknownHost)
+  checkListsBuckets(call)
   const visible = await call.visibleBuckets()
+  checkHostNamesNoBucket(call, visible)
   const limit = limitOf(call.query.get('max-buckets'))
   const [prefix, region] = [call.query.get('prefix'), call.query.get('bucket-region')]
   const after = call.query.get('continuation-token') ?? ''

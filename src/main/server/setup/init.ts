@@ -37,7 +37,7 @@ export function newAuthority(): Promise<CertificateAndKey> {
 
 async function createCluster(
   setup: Setup,
-  given: Pick<Presets, 'rootKey' | 'isMinioKey'> & { readonly masterKey: Uint8Array | undefined },
+  given: Pick<Presets, 'rootKey' | 'isMinioKey' | 'forbidsMinioKey'> & { readonly masterKey: Uint8Array | undefined },
 ): Promise<Enrollment> {
   const { signal, layout } = setup
   const { dir, certificateMs, single } = layout.settings
@@ -46,7 +46,7 @@ async function createCluster(
   return joinOwnCluster(setup, { authority, metaId: setup.request.name }, async (store) => {
     await prepareCluster(
       store,
-      { authority, rootKey: given.rootKey, minioCompatible: given.isMinioKey, certificateMs },
+      { authority, rootKey: given.rootKey, minioCompatible: given.isMinioKey ?? given.forbidsMinioKey, certificateMs },
       signal,
     )
     if (!single) writePrivate(tokenPath(dir), `${(await store.admin.tokens.create({ signal })).token}\n`, renameSync)

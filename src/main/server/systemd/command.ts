@@ -29,6 +29,7 @@ import type { Start } from '../../service/command.ts'
 import { lastClusterFile } from '../checks/saved-settings.ts'
 import { checkSameCluster } from '../checks/start.ts'
 import { checkRestoreFlags, directoryOf, type ServerSettings, serverSettings } from '../settings.ts'
+import { variablesLeftInShell } from '../setup/minio-variables.ts'
 import { openSavedState } from '../state-files.ts'
 import { withDiskReport } from './disk-report.ts'
 import { nextSteps } from './next-steps.ts'
@@ -163,7 +164,7 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   const say = (line: string): void => void surroundings.stderr.write(`holdfast: ${showName(line)}\n`)
   checkFlags(start.values)
   await checkSystem()
-  for (const warning of start.values.warnings) start.warn(warning)
+  for (const warning of [...start.values.warnings, ...variablesLeftInShell(start.environment)]) start.warn(warning)
   const installed = installedDirectory('/etc')
   const dir = 'data' in start.values.places ? directoryOf(start.values) : installed
   const values = { ...start.values, byName: { ...start.values.byName, data: dir } }

@@ -14,6 +14,7 @@ const variables = {
   MINIO_KMS_AUTO_ENCRYPTION: 'on',
   MINIO_KMS_SECRET_KEY: 'name:c2VjcmV0',
   MINIO_BROWSER: 'off',
+  MINIO_API_CORS_ALLOW_ORIGIN: 'https://app.example',
   HOLDFAST_BUCKETS: 'photos',
 }
 
@@ -42,6 +43,13 @@ describe('real processes: applications on a default server', () => {
     await one.ok('defaults set --encryption off --minio-compatible off')
     await one.ok('mb plain')
     expect((await send(name, { ...request, path: '/plain/a' })).text).to.include('holdfast bucket minio-compatible')
+  })
+
+  it("allows only the origin of MinIO's variable", async () => {
+    const allowed = async (origin: string): Promise<unknown> =>
+      (await send(name, { path: '/photos/a', headers: { origin } })).headers['access-control-allow-origin']
+    expect(await allowed('https://app.example')).to.equal('https://app.example')
+    expect(await allowed('https://other.example')).to.equal(undefined)
   })
 
   it('takes the bucket from the host name, and answers no listing with the list of buckets', async () => {

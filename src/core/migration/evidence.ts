@@ -89,7 +89,7 @@ export class EvidenceCollector {
     ]
     return {
       canHideKeys: isMinio || hasLatePrefixes || tally.recovered > 0,
-      ...(covering !== '' && { hasCoveredKeys: true }),
+      ...((covering !== '' || (isMinio && tally.recovered > 0)) && { hasCoveredKeys: true }),
       count,
       warnings: warnings.filter((one) => one !== false),
     }

@@ -5,6 +5,7 @@ import type { Environment } from '../../config/environment.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import { minioOriginsVariable } from '../../model/objects/origins.ts'
 import { consoleService, replicatorService, s3Service } from './clients.ts'
 import { addFlags, type Service, valuesOf } from './command.ts'
 import { metaService, storageService, witnessService } from './nodes.ts'
@@ -18,7 +19,7 @@ const clients: Readonly<Record<string, Service>> = {
 
 /**
  * Runs `holdfast ARGS` until `stopped`, without output on stdout. A node also takes options from `nodeEnvironment`.
- * Any other service gets its cluster and its identity from `args` alone.
+ * Any other service gets its cluster and its identity from `args` alone, and only the limit on origins from a variable.
  */
 export async function runEmbedded(
   [name = '', ...words]: readonly string[],
@@ -33,7 +34,7 @@ export async function runEmbedded(
       throw new StoreError('USAGE', `${name}: ${message.replace(/^error: /, '')}`)
     })
     .parse(words, { from: 'user' })
-  const environment = name in nodes ? nodeEnvironment : {}
+  const environment = name in nodes ? nodeEnvironment : { [minioOriginsVariable]: process.env[minioOriginsVariable] }
   await service.run({
     values: valuesOf(command, service, environment),
     environment,

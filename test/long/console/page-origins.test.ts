@@ -35,7 +35,7 @@ requires(aBrowser).describe('real processes: a page shows an image and then fetc
     pages = [await servePage(), await servePage()]
     const one = machine('one')
     // A browser caches nothing from a server whose certificate it does not trust.
-    await one.start(['--init', '--single', '--s3-tls', 'off'], {
+    await one.start(['--init', '--s3-tls', 'off'], {
       MINIO_ROOT_USER: 'minioadmin',
       MINIO_ROOT_PASSWORD: 'a password of some length',
       MINIO_API_CORS_ALLOW_ORIGIN: originOf(pages[0]),

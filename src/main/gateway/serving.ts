@@ -19,6 +19,7 @@ import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import type { ProcessName } from '../../model/tasks/tasks.ts'
+import type { Clock } from '../../ports/clock.ts'
 import type { LogFields } from '../../ports/log.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -86,6 +87,12 @@ function hasBucket({ buckets }: Store, name: string): Promise<boolean> {
   return buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(Boolean, () => false)
 }
 
+async function openDigests(clock: Clock, cleanups: Cleanups): Promise<Pick<S3ServerParts, 'hashing' | 'createDigest'>> {
+  const hashing = new HashThreads(clock)
+  cleanups.add(() => hashing.close())
+  return { hashing, createDigest: await createDigests() }
+}
+
 async function listen(
   settings: ServingSettings,
   fields: LogFields,
@@ -120,11 +127,9 @@ async function listen(
   const operations = [...s3Operations, ...minioOperations(env.clock, closing.signal)]
   const publicUrl = (): string | undefined => published()?.url
   const parts = { store, access, site, region, publicUrl, operations, cors: s3Cors, accessLog: accessLog?.log }
-  const hashing = new HashThreads(env.clock)
-  cleanups.add(() => hashing.close())
-  const createDigest = await createDigests()
+  const digests = await openDigests(env.clock, cleanups)
   const isDefaultOrigin = settings.defaultOrigins && minioOriginTest(settings.defaultOrigins)
-  const s3 = new S3Server({ ...env, ...parts, meter, limits, createDigest, hashing, isDefaultOrigin, ...overrides })
+  const s3 = new S3Server({ ...env, ...parts, meter, limits, ...digests, isDefaultOrigin, ...overrides })
   const watch: ClusterWatch = new ClusterWatch(env, {
     store,
     meta: connection.meta,

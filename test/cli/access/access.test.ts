@@ -178,7 +178,7 @@ describe('access commands of the command line', () => {
       true,
     ])
     await fails('grant cat none photos', 3, /has no grant on "photos"/)
-    await fails('grant cat all photos', 2, /use read, write, full or none/)
+    await fails('grant cat all photos', 2, /use read, write, lock, full or none/)
     await ok('grant cat none photos/2030/')
     expect(await may('s3:GetObject photos/2030/a')).to.equal(false)
     expect((await run('grant cat read photos/*')).err).to.match(/warning: .* literal text/)

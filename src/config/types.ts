@@ -82,6 +82,8 @@ export interface MetaConfig {
   readonly scannedChunksMax?: number
   /** The kept versions that undo may have beyond the peak of the live ones. Only tests set it. */
   readonly undoSpareRecords?: number
+  /** For this long after its removal, a kept version outranks repair. A day; only tests set it. */
+  readonly recentUndoMs?: number
 }
 
 export interface CompactionConfig {

@@ -28,8 +28,8 @@ export type ReplicaState = (typeof replicaStates)[number]
 export const writeConcerns = ['all', 'quorum', 'one'] as const
 export type WriteConcern = (typeof writeConcerns)[number]
 
-/** Repair classes in the order they are served (docs/design/repair.md, "Priority"). */
-export const repairClasses = ['last-copy', 'at-risk', 'degraded', 'misplaced', 'surplus'] as const
+/** Repair classes in the order they are served (docs/design/repair.md, "Priority"). `kept`: only undo keeps the chunk. */
+export const repairClasses = ['last-copy', 'at-risk', 'degraded', 'misplaced', 'surplus', 'kept'] as const
 export type RepairClass = (typeof repairClasses)[number]
 export const underReplicatedClasses: readonly RepairClass[] = ['last-copy', 'at-risk', 'degraded']
 

@@ -157,11 +157,12 @@ export class LiveRecords {
     })
     await this.#replace('Z', new Spool(this.#files))
     const chunks = joined(this.#spool('c'), [marks], ({ key, value }, references, unsealed) => {
-      const { length, root, copies: granted, requested, pinned, commitId, committedMs } = decode(rawChunkRecord, value)
+      const stored = decode(rawChunkRecord, value)
+      const { length, root, pinned, commitId, committedMs } = stored
       if (references === 0 && !pinned) return undefined
       this.stored.chunks++
       this.stored.bytes += length
-      const copies = Math.max(requested ?? granted, unsealed)
+      const copies = Math.max(stored.liveCopies ?? stored.requested ?? stored.copies, unsealed)
       const chunk = { length, root, copies, references, pinned, commitId, committedMs, garbageMs: 0, replicas: [] }
       return { key, value: encode(rawChunkRecord, chunk) }
     })

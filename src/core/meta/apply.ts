@@ -83,6 +83,8 @@ import { type DrillCommand, executeDrillCommand, isDrillCommand } from './drills
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
 import { askForRotatedExport, executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
 import { buildSummaries, clearSummaries } from './summaries/build.ts'
+import { markKept, unmarkRestored } from './kept/marks.ts'
+import { trimKept } from './kept/trim.ts'
 import { erase } from './undo/erase.ts'
 import { setUndo } from './undo/period.ts'
 import { forgetKept } from './undo/queue.ts'
@@ -288,6 +290,9 @@ type ClusterKind =
   | 'setQuota'
   | 'setUndo'
   | 'forgetKept'
+  | 'markKept'
+  | 'unmarkRestored'
+  | 'trimKept'
   | 'keepSession'
   | 'closeSession'
   | 'expireSessions'
@@ -401,6 +406,12 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return setUndo(tx, command)
     case 'forgetKept':
       return forgetKept(tx, command)
+    case 'markKept':
+      return markKept(tx, command.bucket)
+    case 'unmarkRestored':
+      return unmarkRestored(tx, command.manifests)
+    case 'trimKept':
+      return trimKept(tx, command)
     case 'keepSession':
       return keepSession(tx, command.session)
     case 'closeSession':

@@ -41,6 +41,12 @@ export function lackingBytes(claim: YieldingClaim, room: FilesystemRoom): number
   return Math.max(0, wantedBytes(claim, room) - room.roomBytes - room.releasedBytes - awaitedBytes)
 }
 
+/** What is lacking of the room that keeps writers from waiting. Recent undo gives way to no more than this. */
+export function lackingForPuts(room: FilesystemRoom): number {
+  const wanted = Math.max(wantedBytes('grace', room) / 2, wantedBytes('backup', room))
+  return Math.max(0, wanted - room.roomBytes - room.releasedBytes)
+}
+
 /** The room once the reclamation in progress has ended. */
 export function expectedBytes({ roomBytes, releasedBytes, expiringBytes }: FilesystemRoom): number {
   return roomBytes + releasedBytes + expiringBytes

@@ -258,7 +258,7 @@ export class Leadership {
 
   /** True when all under-replicated chunks are known. */
   get #scanned(): boolean {
-    return this.#scan.complete && this.repair.isClear && this.checks.disks.length === 0
+    return this.#scan.complete && this.repair.isClear && this.checks.disks.length === 0 && !this.undo.marks.hasRestored
   }
 
   /** Ends the term: streams end with NOT_LEADER, timers and activities stop. */
@@ -432,7 +432,7 @@ export class Leadership {
     new SlowDisks(this.context, this.topology).start()
     this.garbage.start()
     this.lifecycle.start()
-    this.undo.expiry.start()
+    this.undo.start()
     this.#feedTrimmer.start()
     this.jobs.changed()
     this.#modes.start()
@@ -482,6 +482,7 @@ export class Leadership {
     const counts = after.record.live && after.record.reconciled
     if (counted && !counts)
       this.context.log.warn('disk does not count', { disk: after.number, node: after.record.node })
+    if (counted && !counts) this.undo.marks.hurry()
     if (counted !== counts) this.#scan.add(after.number, true)
     if (before?.drain !== after.record.drain) this.#scan.add(after.number, false)
     if (!counts) this.#deletes.wake(after.number)

@@ -1,4 +1,4 @@
-/** Fills small disks with kept data. A put, a repair and a conversion must each get their space from it. */
+/** Fills small disks with kept data. A put, a repair and a conversion must each get their space from it, and only many puts may cost a version. */
 
 import { createClient } from '../../sdk/client.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -47,10 +47,10 @@ export class Pressure {
     else if (need === 'conversion') await this.#convert()
     else await this.#overwrite()
     const reachable = await past.reachable(store)
-    if (reachable[0] === past.moments[0]) throw new Error(`undo gave up nothing for a ${need} on full disks`)
-    if (need === 'put' && reachable.length < 3) throw new Error('a few puts made undo give up everything')
+    if (reachable[0] !== past.moments[0])
+      throw new Error(`undo gave up a version for a ${need}, and not a spare replica`)
     for (const moment of reachable.slice(0, 1)) await past.revert(store, moment)
-    if (need === 'put') for (let round = 0; round < rounds; round++) await this.#overwrite()
+    if (need === 'put') await this.#overwriteUntilForgotten()
     for (const moment of (await past.reachable(store)).slice(0, 1)) await past.read(store, moment)
     await election
     stage.count(`${need}s on full disks`)
@@ -68,6 +68,13 @@ export class Pressure {
   async #overwrite(): Promise<void> {
     for (const key of liveKeys) await this.#put(key)
     await this.#past.note(this.#store)
+  }
+
+  async #overwriteUntilForgotten(): Promise<void> {
+    for (let round = 0; round < 3 * rounds; round++) await this.#overwrite()
+    const reachable = await this.#past.reachable(this.#store)
+    if (reachable[0] === this.#past.moments[0]) throw new Error('undo gave up nothing for the puts on full disks')
+    if (reachable.length < 3) throw new Error('the puts made undo give up everything')
   }
 
   async #repair(): Promise<void> {

@@ -29,6 +29,8 @@ import { type StoredRecord, storedRecord, usageKeys } from '../../../src/core/me
 import { checkStripes, stripesOf } from './stripes/invariants.ts'
 import { checkUploads } from './uploads/kit.ts'
 import type { World } from './world.ts'
+import { keptKeyParts, keptKeys } from '../../../src/core/meta/kept/schema.ts'
+import { spareKeysOf } from '../../../src/core/meta/kept/spares.ts'
 import { entryAt, keptOf } from '../../../src/core/meta/undo/read.ts'
 import { queueRecord, undoKeyParts } from '../../../src/core/meta/undo/schema.ts'
 
@@ -62,6 +64,24 @@ export function checkInvariants(world: World): void {
   checkHistories(world)
   checkWriters(world)
   checkUndo(world)
+  checkKept(world, chunks)
+}
+
+function checkKept(world: World, chunks: Map<number, ChunkRecord>): void {
+  const spares = [...chunks].flatMap(([id, chunk]) => spareKeysOf(id, chunk))
+  expect(
+    entriesOf(world, '~s').map(({ key }) => toHex(key)),
+    'spare replicas',
+  ).to.have.members(spares.map((key) => toHex(key)))
+  const stateOf = (manifest: string) => world.get(keys.manifest(manifest), manifestRecord)?.state
+  for (const { key } of entriesOf(world, '~p')) expect(stateOf(keptKeyParts.manifest(key))).to.equal('kept')
+  for (const { key } of entriesOf(world, '~u'))
+    expect(stateOf(keptKeyParts.manifest(key))).to.be.oneOf(['committed', 'kept'])
+  for (const [id, { keptBy, keptMs, liveCopies }] of chunks) {
+    if (keptBy === undefined) expect([keptMs, liveCopies], `marks of ${id}`).to.eql([undefined, undefined])
+    else if (stateOf(keptBy) === 'committed')
+      expect(world.has(keptKeys.restored(keptBy)), `${id} is live`).to.equal(true)
+  }
 }
 
 function checkUndo(world: World): void {
@@ -158,8 +178,9 @@ function checkReferences(world: World, chunks: Map<number, ChunkRecord>): void {
 
 function checkMirrors(world: World, chunks: Map<number, ChunkRecord>): void {
   const wanted = new Map<string, unknown>()
-  for (const [id, { copies, replicas, stripe }] of chunks) {
-    for (const { disk } of replicas) wanted.set(`${disk}/${id}`, { copies, replicas, ...(stripe && { stripe }) })
+  for (const [id, { copies, replicas, stripe, keptMs }] of chunks) {
+    for (const { disk } of replicas)
+      wanted.set(`${disk}/${id}`, { copies, replicas, ...(stripe && { stripe }), ...(keptMs && { keptMs }) })
   }
   const found = new Map<string, unknown>()
   for (const { key, value } of entriesOf(world, 'd')) {

@@ -6,7 +6,7 @@ import { sequenceOf, versionIdAt } from '../../../src/core/meta/objects/versions
 import { noSettings } from '../../../src/core/meta/schema/bucket-settings.ts'
 import { noHold } from '../../../src/core/meta/time/schema.ts'
 import { entryAt, queueOf } from '../../../src/core/meta/undo/read.ts'
-import { debtAfter } from '../../../src/core/space/undo-debt.ts'
+import { causeOfPressure, debtAfter } from '../../../src/core/space/undo-debt.ts'
 import { excessRecords } from '../../../src/core/space/undo-records.ts'
 import { formatKeptId } from '../../../src/model/objects/undo.ts'
 import { checkInvariants } from './invariants.ts'
@@ -165,9 +165,17 @@ describe('kept versions', () => {
 })
 
 describe('the limits of undo', () => {
-  const use = { capacityBytes: 1000, usedBytes: 800, storedBytes: 800, undoBytes: 300, freeBytes: 200, isShort: false }
+  const use = {
+    capacityBytes: 1000,
+    usedBytes: 800,
+    storedBytes: 800,
+    undoBytes: 300,
+    freeBytes: 200,
+    isShort: false,
+    lackingBytes: 0,
+  }
   const debt = (change: Partial<typeof use>, written = 10) =>
-    debtAfter({ bytes: 0, storedBytesMax: 700 }, { ...use, ...change }, written).bytes
+    debtAfter({ bytes: 0, urgentBytes: 0, storedBytesMax: 700 }, { ...use, ...change }, written).bytes
 
   it('charge only the writes that make a filled filesystem grow', () => {
     expect([debt({}), debt({ isShort: true })]).to.deep.equal([10, 20])
@@ -178,6 +186,28 @@ describe('the limits of undo', () => {
       debt({ isShort: true }, 0),
     ]
     expect(free).to.deep.equal([0, 0, 0, 0])
+  })
+
+  it('charge recent versions only on a nearly full filesystem, and for no more than it lacks', () => {
+    const before = { bytes: 5, urgentBytes: 15, storedBytesMax: 700 }
+    const after = (lackingBytes: number) => debtAfter(before, { ...use, isShort: true, lackingBytes }, 10)
+    expect([0, 30, 100].map(after).map(({ bytes, urgentBytes }) => [bytes, urgentBytes])).to.eql([
+      [25, 0],
+      [5, 30],
+      [5, 35],
+    ])
+  })
+
+  it('blame the bucket that writes and removes, and not one that only deletes or only grows', () => {
+    const before = { live: 1000, kept: 0 }
+    const [deletes, grows] = [
+      { bucket: 1, before, now: { live: 0, kept: 1000 } },
+      { bucket: 2, before, now: { live: 9000, kept: 0 } },
+    ]
+    expect(causeOfPressure([deletes, grows])).to.equal(undefined)
+    const overwrites = (kept: number) => ({ bucket: 3, before, now: { live: 1000, kept } })
+    expect(causeOfPressure([deletes, overwrites(10), grows])).to.eql({ bucket: 3, isRepeated: false })
+    expect(causeOfPressure([overwrites(2001)])).to.eql({ bucket: 3, isRepeated: true })
   })
 
   it('fit a delete of any size, and a million versions beyond it', () => {

@@ -12,7 +12,7 @@ import { requires } from '../../support/requires.ts'
 import { TestMachine, testMachines } from '../../support/server/machines.ts'
 import { keptObjects, markTime } from './queries.ts'
 
-/** The reserves take a third of the first size. Only the second can pass the 70 % at which undo yields. */
+/** The reserves take a third of the first size. Only the second can pass the 70 % at which older undo yields. */
 const [smallMiB, largeMiB] = [1024, 2048]
 const objectMiB = 4
 const objectBytes = objectMiB * 2 ** 20
@@ -61,7 +61,7 @@ requires(canMount).describe('long: undo on a small filesystem', function (this: 
   }
 
   /** Fails at a refused put or a space alert. Resolves to the largest share of the filesystem that was in use. */
-  async function overwrite(puts: number): Promise<number> {
+  async function overwrite(puts: number, limitedBy = 'space'): Promise<number> {
     let peak = 0
     await one.withStore(async ({ admin }) => {
       const write = async (first: number): Promise<void> => {
@@ -74,7 +74,7 @@ requires(canMount).describe('long: undo on a small filesystem', function (this: 
         }
       }
       await Promise.all(Array.from({ length: writers }, (_, first) => write(first)))
-      expect((await admin.status()).undo).to.include({ limitedBy: 'space' })
+      expect((await admin.status()).undo).to.include({ limitedBy })
     })
     return peak
   }
@@ -87,20 +87,20 @@ requires(canMount).describe('long: undo on a small filesystem', function (this: 
     for (let key = 0; key < keys; key++) await expectBody(key, puts - keys + key)
   })
 
-  requires(...loopFilesystems).it("stops near 70 % of a host's filesystem, and reverts the latest puts", async () => {
-    const { path, remove } = mountLoopFilesystem(machine.path('host'), 'xfs', '10G')
-    filesystem = { directory: path, remove }
-    execFileSync('fallocate', ['-l', '6G', join(path, 'other')])
-    // The writes stand for those of days, so they must outlast the grace period.
-    await start({ HOLDFAST_GC_GRACE: '1s' })
-    // Keeping them all would take it to 87 %.
-    const puts = 2560 / objectMiB
-    expect(await overwrite(puts), 'the largest share in use').to.be.within(0.69, 0.8)
-    const at = await markTime(one)
-    for (let key = 0; key < keys; key++) await put(key, 0)
-    await one.ok(`revert photos --at ${at} --yes`)
-    for (let key = 0; key < keys; key++) await expectBody(key, puts - keys + key)
-  })
+  requires(...loopFilesystems).it(
+    "passes 70 % of a host's filesystem for recent versions, and reverts them",
+    async () => {
+      const { path, remove } = mountLoopFilesystem(machine.path('host'), 'xfs', '10G')
+      filesystem = { directory: path, remove }
+      execFileSync('fallocate', ['-l', '6G', join(path, 'other')])
+      await start()
+      for (let key = 0; key < keys; key++) await put(key, 1000 + key)
+      const at = await markTime(one)
+      expect(await overwrite(2560 / objectMiB, 'start'), 'the largest share in use').to.be.above(0.8)
+      await one.ok(`revert photos --at ${at} --yes`)
+      for (let key = 0; key < keys; key++) await expectBody(key, 1000 + key)
+    },
+  )
 
   it('returns everything after rm -r when it is nearly full', async () => {
     filesystem = (await smallFilesystem(largeMiB))!
@@ -110,7 +110,7 @@ requires(canMount).describe('long: undo on a small filesystem', function (this: 
     )
     const objects = Math.floor((0.95 * offeredBytes) / objectBytes)
     for (let key = 0; key < objects; key++) await put(key, key)
-    expect(usedShare(), 'above the share at which undo yields').to.be.above(0.7)
+    expect(usedShare(), 'above the share at which older undo yields').to.be.above(0.7)
     const at = await markTime(one)
     await one.ok('rm -r photos --yes')
     const endMs = performance.now() + watchMs

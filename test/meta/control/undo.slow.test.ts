@@ -7,8 +7,8 @@ import { body, SmallDisks } from './space/kit.ts'
 import { codeOf } from '../../support/outcomes.ts'
 import { begin } from './claims/kit.ts'
 
-async function start(rooms: readonly number[], metas = 1, mode: 'off' | 'required' = 'off') {
-  const site = await new SmallDisks({}, metas, mode).start(rooms)
+async function start(rooms: readonly number[], metas = 1, mode: 'off' | 'required' = 'off', config = {}) {
+  const site = await new SmallDisks(config, metas, mode).start(rooms)
   const { cluster, store } = site
   await cluster.run(store.admin.undo.set({ periodMs: weekMs }))
   return {
@@ -20,6 +20,9 @@ async function start(rooms: readonly number[], metas = 1, mode: 'off' | 'require
     revert: async (at: number) => Object.values(await cluster.run(rewind(store, 'photos', at))),
   }
 }
+
+/** No kept version is recent. space/kept.slow.test.ts has the tests of those that are. */
+const startOld = (rooms: readonly number[]) => start(rooms, 1, 'off', { recentUndoMs: 0 })
 
 describe('undo on the leader', () => {
   it('keeps all of a delete on full disks, also across an election, and reports no lack of space', async () => {
@@ -37,7 +40,7 @@ describe('undo on the leader', () => {
   })
 
   it('gives a put what it needs, oldest first, and in the end all', async () => {
-    const { site, cluster, store, status, now } = await start([30, 30, 30])
+    const { site, cluster, store, status, now } = await start([30])
     const keys = await site.fill()
     const at = await now()
     await site.remove(keys)
@@ -53,7 +56,7 @@ describe('undo on the leader', () => {
   })
 
   it('frees what is written to a filled disk, before a writer has to wait', async () => {
-    const { site, cluster, status } = await start([100, 100, 100])
+    const { site, cluster, status } = await startOld([100])
     let earlier = 0
     for (let i = 0; i < 200; i++) {
       if (i === 70) earlier = (await status()).undo?.objects ?? 0
@@ -66,7 +69,7 @@ describe('undo on the leader', () => {
   })
 
   it('gives up no large object for a small write', async () => {
-    const { site, cluster, status } = await start([100, 100, 100])
+    const { site, cluster, status } = await startOld([100])
     await site.put('dump', content(2, 20 * body.length))
     await site.remove(['dump'])
     const keptAfter = async (writes: number) => {
@@ -95,7 +98,7 @@ describe('undo on the leader', () => {
   })
 
   it('accepts a drain to disks that only kept data fills', async () => {
-    const { site, cluster, store, status } = await start([16, 16, 16, 16])
+    const { site, cluster, store, status } = await startOld([16, 16, 16, 16])
     await site.remove((await site.fill()).slice(4))
     await cluster.pass(5000)
     await cluster.run(store.admin.nodes.drain('s3'))
@@ -116,14 +119,14 @@ describe('undo on the leader', () => {
     expect(await cluster.run(codeOf(finish(bytes)))).to.equal('none')
   })
 
-  it('gives repair its space', async () => {
+  it('gives repair the space of spare replicas', async () => {
     const { site, cluster, status } = await start([24, 24, 24, 24])
     const keys = await site.fill()
     await site.remove(keys.slice(0, -18))
     cluster.storages[3]?.crash()
     await cluster.pass(40_000)
     const { chunks, undo } = await status()
-    expect([chunks.degraded, undo?.limitedBy]).to.deep.equal([0, 'space'])
+    expect([chunks.degraded, undo?.objects]).to.deep.equal([0, keys.length - 18])
   })
 
   it('counts no lost chunk of a kept version, and does not restore that version', async () => {

@@ -28,6 +28,11 @@ const times = { writeMs: 0.1, syncMs: 0.5, stallRate: 0, stallMs: 0 }
 const epochMs = 1_700_000_000_000
 const masterKey = new Uint8Array(32).fill(1)
 
+interface StorageLayout {
+  readonly disks?: number
+  readonly machine?: string | undefined
+}
+
 /** What a process presents. Without `tls` it speaks plain text. */
 interface Peer {
   readonly tls: boolean
@@ -103,20 +108,26 @@ export class SecureCluster implements SimContext {
   }
 
   /** Starts the nodes, and returns a client with all rights. The bucket `photos` exists. */
-  async start(storages = 3): Promise<Store> {
+  async start(storages: number | readonly StorageLayout[] = 3): Promise<Store> {
     for (const meta of this.metas) meta.start()
-    for (let i = 0; i < storages; i++) this.addStorage()
+    const layouts = typeof storages === 'number' ? Array.from({ length: storages }, () => ({})) : storages
+    for (const layout of layouts) this.addStorage(layout)
     const admin = this.client(this.#mode === 'off' ? { tls: false } : { tls: true, node: identityOf('meta', 'm1') })
     await this.run(admin.buckets.create('photos'))
     await this.pass(1000)
     return admin
   }
 
-  addStorage(): RealStorageHost {
+  addStorage({ disks = 1, machine }: StorageLayout = {}): RealStorageHost {
     const id = `s${this.storages.length + 1}`
     const place = { id, zone: 'z1', address: storageAddress(id), meta: this.metas.map(({ address }) => address) }
     const heartbeatMs = this.#heartbeatMs
-    const storage = new RealStorageHost(this, { ...this.#machine, ...place, heartbeatMs }, times, 1)
+    const storage = new RealStorageHost(
+      this,
+      { ...(machine === undefined ? this.#machine : { machine }), ...place, heartbeatMs },
+      times,
+      disks,
+    )
     this.storages.push(storage)
     storage.start()
     return storage

@@ -5,6 +5,8 @@ import { type Finder, type Mutant, mutant } from '../mutant.ts'
 const sim: Finder = { by: 'cluster', undo: true }
 const core: Finder = { by: 'test', file: 'test/core/meta/undo.test.js' }
 const leader: Finder = { by: 'test', file: 'test/meta/control/undo.slow.test.js' }
+const kept: Finder = { by: 'test', file: 'test/meta/control/space/kept.slow.test.js' }
+const marks: Finder = { by: 'test', file: 'test/core/meta/kept.test.js' }
 const rewind: Finder = { by: 'test', file: 'test/sdk/rewind/undo.test.js' }
 const command: Finder = { by: 'test', file: 'test/cli/undo/erase.test.js' }
 const loss: Finder = { by: 'test', file: 'test/cli/undo/loss.test.js' }
@@ -13,6 +15,7 @@ const versions = 'core/meta/objects/versions.js'
 const manifests = 'core/meta/objects/manifests.js'
 const queue = 'core/meta/undo/queue.js'
 const erase = 'core/meta/undo/erase.js'
+const order = 'meta/control/undo/yield-order.js'
 const pressure = 'meta/control/space/pressure.js'
 
 export const undo: readonly Mutant[] = [
@@ -37,11 +40,16 @@ export const undo: readonly Mutant[] = [
   ]),
   mutant('undo rule 2: a forgotten version is not counted', queue, loss, ['kept?.isMarker === false', 'false']),
   mutant('undo rule 3: kept data blocks a put', pressure, leader, [
-    'await this.#parts.undo.space.release(needs, last, expiringMs)',
-    'false',
+    'rooms.values()].map((room) => [room, { bytes: needOf(room) }]',
+    'rooms.values()].map((room) => [room, { bytes: 0 }]',
   ]),
   mutant('undo rule 3: nothing yields to a conversion', pressure, sim, ['this.#parts.conversionWaits()', 'false']),
-  mutant('undo rule 3: full disks alone end undo', pressure, leader, ['this.#parts.conversionWaits()', 'true']),
+  mutant('undo rule 3: full disks alone end undo', pressure, leader, ['isLastCopy || putFails', 'true']),
+  mutant('undo rule 3: recent undo yields to every repair', order, kept, ['(!takesRecent)', '(false)']),
+  mutant('undo rule 3: a last replica waits for undo', pressure, kept, ['isLastCopy || putFails', 'putFails']),
+  mutant('undo rule 3: the oldest go, whoever fills the disks', order, kept, ['bucket === cause?.bucket', 'false']),
+  mutant('undo rule 3: a mass delete yields like any other', order, kept, ['isOpen && finding', 'false && finding']),
+  mutant('undo rule 3: nothing yields to a move', pressure, kept, ['if (hasMoves)', 'if (false)']),
   mutant('undo rule 3: writes free nothing', 'core/space/undo-debt.js', leader, ['excessBytes <= 0', 'true']),
   mutant('undo rule 4: one clock ends a period', queue, core, ['> confirmedMs(tx)', '> tx.nowMs']),
   mutant('undo rule 4: held deletes hold nothing', queue, core, ['tx.cluster().deletesHeld', 'false']),
@@ -81,4 +89,21 @@ export const undo: readonly Mutant[] = [
   ]),
   mutant('undo rule 8: erased data has a grace period', erase, core, ['target, erasedMs)', 'target, tx.nowMs)']),
   mutant('undo rule 8: erase uncovers a version', erase, core, ['found.isMarker &&', 'false &&']),
+  mutant('undo rule 9: kept chunks are repaired like live ones', 'meta/control/repair/redundancy.js', kept, [
+    'keptMs === undefined',
+    'true',
+  ]),
+  mutant('undo rule 9: a restored chunk stays marked', 'core/meta/objects/current.js', marks, [
+    'awaitUnmarking(tx, source.manifest)',
+    '',
+  ]),
+  mutant('undo rule 10: a restored chunk gives up a replica', 'core/meta/kept/trim.js', marks, [
+    "?.state !== 'kept'",
+    '=== undefined',
+  ]),
+  mutant('undo rule 10: the last replica is given up', 'core/meta/kept/trim.js', marks, ['copies === 0', 'false']),
+  mutant('undo rule 10: versions go before spare replicas', 'meta/control/undo/spare-replicas.js', kept, [
+    'context.version < keptChunksVersion',
+    'true',
+  ]),
 ]

@@ -24,6 +24,7 @@ import {
 } from '../schema/records.ts'
 import { refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
+import { unmarked } from '../kept/unmarked.ts'
 import { grantedCopies } from '../defaults/read.ts'
 
 /** The parameters for admitting a writer's chunks. */
@@ -129,7 +130,8 @@ function newChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake): Chunk
   }
 }
 
-function knownChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake, known: ChunkRecord): ChunkRecord {
+function knownChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake, stored: ChunkRecord): ChunkRecord {
+  const known = unmarked(tx, stored)
   if (known.length !== chunk.length || !equalBytes(known.root, chunk.root)) {
     refuse('CONFLICT', `chunk ${formatChunkId(chunk.id)} is known with other content: use a fresh id`)
   }

@@ -10,6 +10,7 @@ import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
 import type { ChangeCause } from '../../../model/replication/changes.ts'
 import { stampsOf } from '../../../model/replication/stamps.ts'
 import { checkObjectAcl, getBucketSettings } from '../access/bucket-settings.ts'
+import { awaitUnmarking } from '../kept/manifest-states.ts'
 import { demand, expectLost, refuse } from '../refuse.ts'
 import { mergingPairing, peekSequence } from '../replica/clock.ts'
 import { checkWritable, isReadOnly } from '../replica/guards.ts'
@@ -231,6 +232,7 @@ export function retain(tx: Transaction, source: ObjectRecord): void {
   const manifest = getManifest(tx, source.manifest)
   if (manifest?.state === 'kept') {
     putManifest(tx, source.manifest, { ...manifest, state: 'committed', references: 1, trashedMs: 0 })
+    awaitUnmarking(tx, source.manifest)
     return tx.effect({ kind: 'restored', manifest: source.manifest, bytes: manifest.size })
   }
   if (manifest?.state !== 'committed') {

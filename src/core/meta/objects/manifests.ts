@@ -38,6 +38,7 @@ import { type PartRecord, type TableRecord, uploadKeys } from '../schema/upload-
 import { releaseChunk } from '../stripes/dissolve.ts'
 import { getGroup, getTable } from '../uploads/table.ts'
 import { noValue, type Transaction } from '../view.ts'
+import { endWalks } from '../kept/manifest-states.ts'
 import { grantedCopies } from '../defaults/read.ts'
 
 /** Pages of one manifest: 65,536 pages of 512 chunks hold 128 TiB of 4 MiB chunks. */
@@ -272,6 +273,7 @@ export function releasePart(tx: Transaction, part: PartRecord, sinceMs: number):
 }
 
 function trashManifest(tx: Transaction, id: string, manifest: ManifestRecord, sinceMs: number): void {
+  endWalks(tx, id)
   if (manifest.pages === 0 && getTable(tx, id) === undefined) {
     tx.del(keys.manifest(id))
     return

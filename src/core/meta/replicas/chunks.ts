@@ -2,7 +2,7 @@
  * The only writer of chunk records, which keeps their secondary indexes consistent.
  *
  * Invariants, after every entry:
- * - Each replica has a disk -> chunk entry that repeats the chunk's replication factor, replicas and stripe.
+ * - Each replica has a disk -> chunk entry that repeats the chunk's replication factor, replicas, stripe and mark of undo.
  * - A referenced or pinned chunk is listed under exactly the repair class of its stored replicas, if any.
  * - An unreferenced chunk with a replica not yet `deleting` has exactly one garbage entry and no repair class.
  * - A chunk with `requested` has exactly one entry in the index of limited chunks.
@@ -28,6 +28,7 @@ import {
 import { expectLost, refuse, totalLeft } from '../refuse.ts'
 import { noValue, type Transaction } from '../view.ts'
 import { limitedKey } from '../defaults/schema.ts'
+import { updateSpareIndex } from '../kept/spares.ts'
 import { chunkChanged } from '../summaries/build.ts'
 import { refillTotalsKey, refillTotalsRecord } from '../refill/schema.ts'
 
@@ -109,6 +110,7 @@ export function putChunk(
   updateDiskIndex(tx, id, before, after)
   updateRepairIndex(tx, id, before, after)
   updateLimitedIndex(tx, id, before, after)
+  updateSpareIndex(tx, id, before, after)
   updateGarbageIndex(tx, id, before, waiting ? after.garbageMs : undefined)
   if (before?.awaitsRefill === true && after.awaitsRefill !== true) endRefill(tx, before)
   chunkChanged(tx, id, before, after)
@@ -130,6 +132,7 @@ function forgetChunk(tx: Transaction, id: ChunkId, before: ChunkRecord | undefin
   updateDiskIndex(tx, id, before, undefined)
   updateRepairIndex(tx, id, before, undefined)
   updateLimitedIndex(tx, id, before, undefined)
+  updateSpareIndex(tx, id, before, undefined)
   updateGarbageIndex(tx, id, before, undefined)
   if (before.awaitsRefill === true) endRefill(tx, before)
   chunkChanged(tx, id, before, undefined)
@@ -160,15 +163,17 @@ function updateDiskIndex(
     if (after?.replicas.some((kept) => kept.disk === disk) !== true) tx.del(keys.diskChunk(disk, id))
   }
   if (after === undefined) return
-  const { copies, replicas, stripe } = after
-  if (before?.copies === copies && before.stripe === stripe && sameReplicas(before.replicas, replicas)) return
-  for (const { disk } of replicas) tx.put(keys.diskChunk(disk, id), diskChunkRecord, { copies, replicas, stripe })
+  const { copies, replicas, stripe, keptMs } = after
+  const isAlike = before?.copies === copies && before.stripe === stripe && before.keptMs === keptMs
+  if (isAlike && sameReplicas(before.replicas, replicas)) return
+  const entry = { copies, replicas, stripe, keptMs }
+  for (const { disk } of replicas) tx.put(keys.diskChunk(disk, id), diskChunkRecord, entry)
 }
 
 /** Derives the disk -> chunk index entries from an encoded chunk record. */
 export function diskIndexEntriesOf(id: ChunkId, stored: Uint8Array): { key: Uint8Array; value: Uint8Array }[] {
-  const { copies, replicas, stripe } = decode(rawChunkRecord, stored)
-  const value = encode(diskChunkRecord, { copies, replicas, stripe })
+  const { copies, replicas, stripe, keptMs } = decode(rawChunkRecord, stored)
+  const value = encode(diskChunkRecord, { copies, replicas, stripe, keptMs })
   return replicas.map(({ disk }) => ({ key: keys.diskChunk(disk, id), value }))
 }
 

@@ -3,7 +3,7 @@
  *
  * Invariants (docs/RULES.md, rules 3 and 4): a disk's report is accepted only while it is live, and for its current
  * generation. A replica enters `deleting` only by `trim`, with proof of enough other replicas or of a whole stripe,
- * by the seal of a stripe, or because the chunk is reclaimed. Only the deletion itself ends `deleting`.
+ * by `trimKept`, by the seal of a stripe, or because the chunk is reclaimed. Only the deletion itself ends `deleting`.
  */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
@@ -13,7 +13,7 @@ import { isValidReplica } from '../objects/acks.ts'
 import { getChunk, isReferenced, isReclaimed, putChunk, withFreeSlot } from './chunks.ts'
 import type { Command, ReplicaChange } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
-import { guardingStripe, isStoredWhole, mayTrimMember } from './members.ts'
+import { guardingStripe, isStoredWhole, mayTrimMember, type MemberTrim } from './members.ts'
 import { noteRepaired } from './incidents.ts'
 import { mayBeCommitted, spendId, spentIdsVersion } from './spent-ids.ts'
 import { noteLostCopy } from '../objects/losses.ts'
@@ -153,6 +153,15 @@ export function trim(tx: Transaction, body: Extract<Command, { kind: 'trim' }>):
   if (stripe !== undefined && !mayTrimMember(tx, stripe, body)) {
     refuse('CONDITION_FAILED', `the stripe of ${name} is not proven whole and well spread without disk ${body.disk}`)
   }
+  const proven = provenReplicas(tx, chunk, body)
+  if (proven < chunk.copies) {
+    refuse('CONDITION_FAILED', `${name} has ${proven} proven other copies, ${chunk.copies} are wanted: verify more`)
+  }
+  putDeleting(tx, body.chunk, chunk, [replica])
+}
+
+/** Counts the replicas of the proof that are still valid, without the one that is given up. */
+export function provenReplicas(tx: Transaction, chunk: ChunkRecord, body: Omit<MemberTrim, 'chunk'>): number {
   const proven = new Set<DiskNumber>()
   for (const { disk: number, generation } of body.proof) {
     const disk = getDisk(tx, number)
@@ -160,13 +169,7 @@ export function trim(tx: Transaction, body: Extract<Command, { kind: 'trim' }>):
     const sound = disk?.live === true && disk.reconciled && disk.generation === generation && disk.state !== 'failed'
     if (number !== body.disk && holds && sound) proven.add(number)
   }
-  if (proven.size < chunk.copies) {
-    refuse(
-      'CONDITION_FAILED',
-      `${name} has ${proven.size} proven other copies, ${chunk.copies} are wanted: verify more`,
-    )
-  }
-  putDeleting(tx, body.chunk, chunk, [replica])
+  return proven.size
 }
 
 /** Marks unreferenced chunks for deletion once their grace period is over. No commit can name them afterwards. */

@@ -57,6 +57,7 @@ import { defaultsCommands } from '../defaults/schema.ts'
 import { ringCommands } from '../keys/schema.ts'
 import { refillCommands } from '../refill/schema.ts'
 import { summaryCommands } from '../summaries/schema.ts'
+import { keptCommands } from '../kept/schema.ts'
 import { undoCommands } from '../undo/schema.ts'
 import { type Displaced, massDeleteCommands } from '../mass-delete/schema.ts'
 import { rescueCommands } from '../rescue/schema.ts'
@@ -359,6 +360,7 @@ const commands = {
   ...memberCommands,
   ...backupCommands,
   ...undoCommands,
+  ...keptCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
 }
@@ -515,6 +517,9 @@ export type Effect =
   | { readonly kind: 'deleting'; readonly chunk: ChunkId; readonly disk: DiskNumber; readonly generation: number }
   | { readonly kind: 'node'; readonly node: NodeId }
   | { readonly kind: 'disk'; readonly disk: DiskNumber }
+  /** A restored manifest has marked chunks. */
+  | { readonly kind: 'unmarkDue' }
+  | { readonly kind: 'spares'; readonly keptMs: number }
   | { readonly kind: 'kept' | 'restored'; readonly manifest: string; readonly bytes: number }
   | { readonly kind: 'undoQueue'; readonly bucket: number; readonly changedBytes: number }
   | { readonly kind: 'undoPeriod' }

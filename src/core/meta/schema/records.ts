@@ -258,14 +258,22 @@ const stripeField = { stripe: uint }
 /** Since cluster version 4: the replicas that the writer requested, while the replica limit keeps `copies` below them. */
 const requestedField = { requested: uint }
 /** Since cluster version 5: the record is restored from an archive, and the bytes have not followed yet. */
-const laterChunkFields = { ...stripeField, ...requestedField, awaitsRefill: bool }
+const refillField = { awaitsRefill: bool }
+/** Since cluster version 7: only undo keeps the chunk, and its object was removed at this time (../kept/marks.ts). */
+const keptMsField = { keptMs: uint }
+/** The manifest of a kept chunk, and the replication factor that the chunk had before it gave up spare replicas. */
+const keptFields = { ...keptMsField, keptBy: hexId, liveCopies: uint }
+const laterChunkFields = { ...stripeField, ...requestedField, ...refillField, ...keptFields }
 export const chunkRecord = trailing(struct(chunkFields), laterChunkFields)
 export type ChunkRecord = TypeOf<typeof chunkRecord>
 /** The same record with `commitId` left as bytes, for scans over millions of chunks. */
 export const rawChunkRecord = trailing(struct({ ...chunkFields, commitId: fixed(16) }), laterChunkFields)
 
 /** Value of a disk -> chunk entry: enough to know the copies left without reading the chunk. */
-export const diskChunkRecord = trailing(struct({ copies: uint, replicas: list(replicaRecord) }), stripeField)
+export const diskChunkRecord = trailing(struct({ copies: uint, replicas: list(replicaRecord) }), {
+  ...stripeField,
+  ...keptMsField,
+})
 export type DiskChunkRecord = TypeOf<typeof diskChunkRecord>
 
 export const shortRecord = struct({ sinceMs: uint })

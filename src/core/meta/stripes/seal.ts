@@ -70,6 +70,7 @@ function checkData(tx: Transaction, body: Seal, member: DataMember): ChunkRecord
   mustHold(chunk !== undefined && isInObject(tx, body.manifest, member), `${name} is not part of a live object`)
   mustHold(chunk.stripe === undefined, `${name} is in a stripe already`)
   mustHold(chunk.requested === undefined, `${name} waits for a higher replica limit`)
+  mustHold(chunk.keptMs === undefined, `${name} is still marked as kept`)
   mustHold(chunk.references === 1 && !chunk.pinned, `${name} is shared`)
   mustHold(body.parity.length >= chunk.copies - 1, `the replicas of ${name} tolerate more failures`)
   const isKept = chunk.replicas.some(({ disk, state }) => disk === member.disk && state === 'current')

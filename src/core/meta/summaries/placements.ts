@@ -13,7 +13,7 @@ const placement = union({
   chunks: {
     tag: 1,
     body: struct({
-      use: oneOf(['replicated', 'member', 'garbage', 'refill'] as const),
+      use: oneOf(['replicated', 'member', 'garbage', 'refill', 'kept'] as const),
       copies: uint,
       disks: list(uint),
     }),
@@ -38,7 +38,7 @@ export const placementsRecord = struct({ count: uint, hasOverflowed: bool })
 /** The fields of a chunk record that the summaries depend on. */
 export type SummarizedChunk = Pick<
   ChunkRecord,
-  'length' | 'copies' | 'references' | 'pinned' | 'replicas' | 'stripe' | 'awaitsRefill'
+  'length' | 'copies' | 'references' | 'pinned' | 'replicas' | 'stripe' | 'awaitsRefill' | 'keptMs'
 >
 
 export function placementKey(value: Placement): Uint8Array {
@@ -62,8 +62,16 @@ export function currentDisks({ replicas }: Pick<ChunkRecord, 'replicas'>): DiskN
 export function placementOf(chunk: SummarizedChunk): Extract<Placement, { kind: 'chunks' }> {
   if (chunk.awaitsRefill === true) return { kind: 'chunks', use: 'refill', copies: chunk.copies, disks: [] }
   const isGarbage = chunk.references === 0 && !chunk.pinned
-  const use = isGarbage ? 'garbage' : chunk.stripe === undefined ? 'replicated' : 'member'
-  return { kind: 'chunks', use, copies: chunk.copies, disks: currentDisks(chunk) }
+  return { kind: 'chunks', use: isGarbage ? 'garbage' : useOf(chunk), copies: chunk.copies, disks: currentDisks(chunk) }
+}
+
+/** For a referenced chunk. Kept members count with the live ones, like their stripes. */
+export function useOf(chunk: {
+  readonly stripe?: unknown
+  readonly keptMs?: number | undefined
+}): 'replicated' | 'member' | 'kept' {
+  if (chunk.stripe !== undefined) return 'member'
+  return chunk.keptMs === undefined ? 'replicated' : 'kept'
 }
 
 /** A count that is too low stops at zero: a wrong summary is for `fsck` to find, and must not stop `apply`. */

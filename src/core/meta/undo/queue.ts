@@ -56,7 +56,7 @@ function newQueue({ name, before: { createdMs } }: Bucket): QueueRecord {
 }
 
 /** A removed bucket ends with its last entry. */
-function putQueue(tx: Transaction, bucket: number, queue: QueueRecord | undefined, changedBytes = 0): void {
+export function putQueue(tx: Transaction, bucket: number, queue: QueueRecord | undefined, changedBytes = 0): void {
   if (queue === undefined || (queue.removedMs !== 0 && queue.first === queue.end)) {
     tx.del(undoKeys.queue(bucket))
     tx.del(undoKeys.period(bucket))
@@ -98,6 +98,7 @@ export function keepVersion(tx: Transaction, slot: Slot, object: ObjectRecord, s
     bytes: Math.min(queue.bytes + object.size, Number.MAX_SAFE_INTEGER),
     horizonMs: queue.horizonMs,
     limitedBy: queue.limitedBy,
+    marked: queue.marked,
   }
   putQueue(tx, bucket, longer, object.size)
   if (hasManifest(object)) keepManifest(tx, object.manifest)

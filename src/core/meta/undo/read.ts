@@ -65,6 +65,11 @@ export function queueOf(state: State, bucket: number): QueueRecord | undefined {
   return state.get(undoKeys.queue(bucket), queueRecord)
 }
 
+/** The position of the first entry whose chunks are not marked. */
+export function unmarkedFrom({ first, marked = 0 }: QueueRecord): number {
+  return Math.max(first, marked)
+}
+
 export function entryAt(state: State, bucket: number, position: number): EntryRecord | undefined {
   return state.get(undoKeys.entry(bucket, position), entryRecord)
 }

@@ -14,7 +14,7 @@
  */
 
 import { allocateBytes, getU32, putU32, putU64, utf8 } from '../../../base/bytes.ts'
-import { bool, list, oneOf, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import { bool, list, oneOf, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import { type KeptId, undoLimits } from '../../../model/objects/undo.ts'
 import { optional } from '../schema/bucket-settings.ts'
 import { keyParts, keys } from '../schema/keys.ts'
@@ -62,7 +62,7 @@ const limit = oneOf(undoLimits)
 /** The latest removal that was forgotten, and why. */
 const horizonFields = { horizonMs: uint, limitedBy: limit }
 
-export const queueRecord = struct({
+const queueFields = struct({
   name: text,
   createdMs: uint,
   /** 0 while the bucket exists. */
@@ -78,6 +78,8 @@ export const queueRecord = struct({
   bytes: uint,
   ...horizonFields,
 })
+/** Since cluster version 7: the chunks of the entries below this position are marked (../kept/marks.ts). */
+export const queueRecord = trailing(queueFields, { marked: uint })
 export type QueueRecord = TypeOf<typeof queueRecord>
 
 export const offsetModulus: number = 2 ** 52

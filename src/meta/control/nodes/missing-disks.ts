@@ -22,14 +22,14 @@ const checkMs = 5000
 function isUnderReplicated(
   topology: Topology,
   here: ReadonlySet<string>,
-  { copies, replicas }: DiskChunkRecord,
+  { copies, replicas, keptMs }: DiskChunkRecord,
 ): boolean {
   const there = new Set(topology.counted(replicas).map(({ disk }) => disk))
   for (const { disk, state } of replicas) {
     const id = topology.disks.get(disk)?.record.id
     if (state === 'current' && id !== undefined && here.has(id)) there.add(disk)
   }
-  return there.size < copies
+  return there.size < (keptMs === undefined ? copies : 1)
 }
 
 /** True when replicas on `missing` are still needed. */

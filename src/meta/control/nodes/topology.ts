@@ -412,7 +412,6 @@ export class Topology {
     if (view === undefined) return
     view.copyingBytes -= bytes
     view.copiedBytes += bytes
-    view.writtenBytes += bytes
   }
 
   /** The placement weight by free space, ignoring the disk's state. 0: the disk accepts nothing. */

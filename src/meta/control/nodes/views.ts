@@ -51,7 +51,7 @@ export interface DiskView {
   liveBytes: number
   /** An estimate of the part of `liveBytes` that only undo keeps. */
   undoBytes: number
-  /** Replicas that were committed or copied here since the last heartbeat. */
+  /** Replicas that writers committed here since the last heartbeat. */
   writtenBytes: number
   /** Id of its filesystem; empty when it is not known. */
   filesystem: string

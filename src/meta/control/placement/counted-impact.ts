@@ -45,8 +45,9 @@ export async function sumByCounts<T extends Judged>(
 ): Promise<void> {
   const judged: { readonly count: ChunkCount; readonly impact: T }[] = []
   for (const [i, count] of counts.chunks.entries()) {
-    const disk = count.use === 'replicated' ? count.disks.find((one) => disks.includes(one)) : undefined
-    const impact = disk && sum.ofChunk({ copies: count.copies, replicas: replicasOn(count.disks) }, disk)
+    const disk = count.use === 'member' ? undefined : count.disks.find((one) => disks.includes(one))
+    const keptMs = count.use === 'kept' ? 1 : undefined
+    const impact = disk && sum.ofChunk({ copies: count.copies, replicas: replicasOn(count.disks), keptMs }, disk)
     if (impact) judged.push({ count, impact })
     if (i % sliceCounts === sliceCounts - 1) await context.turn()
   }

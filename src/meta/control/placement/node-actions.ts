@@ -208,7 +208,7 @@ function sumInto(
       })
       const matter = impacts.filter(({ counts }) => counts.some((name) => impact[name] < exactMax))
       const { unused, lengths } = await lookUp(context, matter)
-      for (const one of impacts.filter(({ chunk }) => !unused.has(chunk))) {
+      for (const one of impacts.filter(({ chunk, isKept }) => isKept === true || !unused.has(chunk))) {
         add(one, 1, [one.chunk])
         if (one.moves) room.move(lengths.get(one.chunk) ?? meanBytesOn(inputs.topology, disk), one.wanted, one.keepers)
       }
@@ -281,6 +281,13 @@ interface ChunkImpact {
   readonly wanted: number
   /** The replicas that stay. */
   readonly keepers: readonly DiskLocation[]
+  readonly isKept?: boolean
+}
+
+/** A kept chunk has no minimum. It only keeps a disk from counting as drained while it cannot be read without it. */
+function impactOnKept({ topology }: ImpactInputs, chunk: ChunkId, disk: DiskNumber): ChunkImpact | undefined {
+  if (topology.disks.get(disk)?.record.live !== true) return undefined
+  return { chunk, counts: ['chunks'], rank: undefined, moves: false, wanted: 0, keepers: [], isKept: true }
 }
 
 /** Undefined unless `disk` has a current replica, or the chunk's only remaining one is pending deletion there. */
@@ -302,6 +309,8 @@ function impactOnChunk(
   // Ignore replicas on other nodes in maintenance, which may go down at any moment.
   const now = counted.filter(({ goes, mode }) => goes || (mode !== 'maintenance' && mode !== 'decommissioned'))
   const left = now.filter(({ goes }) => !goes)
+  if (record.keptMs !== undefined)
+    return counted.some(({ goes }) => !goes) ? undefined : impactOnKept(inputs, chunk, disk)
   // A down node's replicas are already unavailable, so removing it cannot violate --min-copies.
   const isBelow = left.length < Math.max(majority(wanted), Math.min(floors.minCopies, wanted, now.length))
   const kept = counted.filter(
@@ -357,6 +366,7 @@ function impactOnMember(
   const now = valid.map((copies) => copies.filter((copy) => goes(copy) || !isAway(copy.node)))
   const rest = now.map((copies) => copies.filter((copy) => !goes(copy)))
   const after = stripeHealth(k, rest, unit)
+  if (record.keptMs !== undefined) return after.isDecodable ? undefined : impactOnKept(inputs, chunk, disk)
   const left = after.isDecodable ? Math.max(1, after.spare + 1) : 0
   const counts: Count[] = isGone(topology, disk) ? ['members'] : ['chunks', 'members']
   if (left < 2) counts.push(left === 0 ? 'lost' : 'lastCopy')

@@ -124,7 +124,7 @@ export function waitsOf(
 ): holdfast.v1.RepairWait.$Properties[] {
   const waits = new Map<NodeId, { chunks: number; readyMs: number }>()
   for (const { state, attempts, size, readyMs, facts } of queue.groups) {
-    if (state !== 'waiting' || attempts > 0) continue
+    if (state !== 'waiting' || attempts > 0 || facts.keptMs !== undefined) continue
     const nodes = new Set(topology.returnable(facts.replicas).flatMap((disk) => topology.nodeOf(disk)?.id ?? []))
     for (const node of nodes) {
       const known = waits.get(node) ?? { chunks: 0, readyMs: 0 }
@@ -148,7 +148,8 @@ export interface BelowFloor {
 /** Counts chunks below their minimum replicas, in class `from` and less urgent classes, with examples. */
 export function belowFloorOf(repair: Repair, topology: Topology, from: RepairClass = 'last-copy'): BelowFloor {
   const { queue } = repair
-  const isBelow = (need: RepairClass, { wanted, replicas, stripe }: ChunkFacts): boolean =>
+  const isBelow = (need: RepairClass, { wanted, replicas, stripe, keptMs }: ChunkFacts): boolean =>
+    keptMs === undefined &&
     repairClasses.indexOf(need) >= repairClasses.indexOf(from) &&
     (stripe === undefined ? topology.counted(replicas).length < majority(wanted) : need === 'last-copy')
   const running = queue.runningCopies().filter(({ item }) => isBelow(item.class, item.facts))

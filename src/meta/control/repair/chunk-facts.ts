@@ -11,6 +11,8 @@ export interface ChunkFacts {
   readonly replicas: readonly ReplicaRecord[]
   /** The disk that the balancer is moving a replica off. */
   readonly moving?: DiskNumber | undefined
+  /** Set if only undo keeps the chunk. Chunks of different times share their facts, so only its presence counts. */
+  readonly keptMs?: number | undefined
   /** Undefined for a replicated chunk. */
   readonly stripe?: StripeFacts | undefined
 }
@@ -46,21 +48,21 @@ export interface StripeSummary {
 export function factsOf(
   points: Pick<MetaPoints, 'records'>,
   chunk: ChunkId,
-  { copies, replicas, stripe: id }: Pick<ChunkRecord, 'copies' | 'replicas' | 'stripe'>,
+  { copies, replicas, stripe: id, keptMs }: Pick<ChunkRecord, 'copies' | 'replicas' | 'stripe' | 'keptMs'>,
 ): ChunkFacts {
   const stripe = id === undefined ? undefined : readStripe(points.records, id)
   const position = stripe?.members.findIndex((member) => member.id === chunk) ?? -1
-  if (stripe === undefined || position < 0) return { wanted: copies, replicas }
+  if (stripe === undefined || position < 0) return { wanted: copies, replicas, keptMs }
   const facts = stripeFactsOf(stripe, position)
   const members = facts.members.map((listed, i) => (i === position ? replicas : listed))
-  return { wanted: copies, replicas, stripe: { ...facts, members } }
+  return { wanted: copies, replicas, keptMs, stripe: { ...facts, members } }
 }
 
 /** The facts of the member at `position`. */
 export function memberFactsOf(stripe: Stripe, position: number, moving?: DiskNumber): MemberFacts {
   const chunk = stripe.members[position]?.chunk
   const facts = stripeFactsOf(stripe, position)
-  return { wanted: chunk?.copies ?? 0, replicas: chunk?.replicas ?? [], moving, stripe: facts }
+  return { wanted: chunk?.copies ?? 0, replicas: chunk?.replicas ?? [], moving, keptMs: chunk?.keptMs, stripe: facts }
 }
 
 export interface MemberFacts extends ChunkFacts {

@@ -26,13 +26,14 @@ import type { RepairBudget } from './budget.ts'
 import { awaitsReplacement, type Plan, type PlannerParts, replacedDisk, wouldDoubleUp } from './plan.ts'
 import { takesTemporary } from './stripes/targets.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
-import { type Redundancy, redundancyOf } from './redundancy.ts'
+import { classOf, type Redundancy, redundancyOf } from './redundancy.ts'
 import { confinesToMachine, isExposed } from './spread/exposure.ts'
 import type { CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
 import { replicasKindOf, stripeKindOf, summarize } from './stripes/summary.ts'
 import { checkingOf, isAwaited } from './checking.ts'
 
 interface Classification extends Redundancy {
+  readonly need: RepairClass
   readonly class: RepairClass
   readonly readyMs: number
 }
@@ -48,8 +49,8 @@ const recheckMs = 10_000
 const lastValidMs = 30_000
 
 /** A key that is equal for chunks with the same facts. */
-export function kindOf({ wanted, replicas, moving = 0, stripe }: ChunkFacts): string {
-  const kind = `${wanted} ${moving}${replicasKindOf(replicas)}`
+export function kindOf({ wanted, replicas, moving = 0, stripe, keptMs }: ChunkFacts): string {
+  const kind = `${keptMs === undefined ? '' : 'kept '}${wanted} ${moving}${replicasKindOf(replicas)}`
   return stripe === undefined ? kind : `${kind} ${stripeKindOf(stripe)}`
 }
 
@@ -64,6 +65,7 @@ export class Planner {
   readonly #budget: RepairBudget
   readonly #history: CopyHistory
   readonly #members: MemberPlanner
+  readonly #hasLiveWork: () => boolean
   /** When each node went down. Converted once, because the offset between the two clocks jitters. */
   readonly #down = new Map<NodeId, { readonly wallMs: number; readonly sinceMs: number }>()
   /** Nodes with no budget left, and nodes with no free space. Cached for one round. */
@@ -71,6 +73,7 @@ export class Planner {
   #full: ReadonlySet<NodeId> | undefined
   /** Disks whose remaining space is reserved for client writes and urgent copies. */
   #kept: readonly DiskNumber[] | undefined
+  #isLiveWaiting: boolean | undefined
 
   constructor(
     context: LeaderContext,
@@ -78,7 +81,9 @@ export class Planner {
     budget: RepairBudget,
     history: CopyHistory,
     members: MemberPlanner,
+    hasLiveWork: () => boolean,
   ) {
+    this.#hasLiveWork = hasLiveWork
     this.#context = context
     this.#parts = parts
     this.#budget = budget
@@ -90,6 +95,7 @@ export class Planner {
   begin(): void {
     this.#full = undefined
     this.#kept = undefined
+    this.#isLiveWaiting = undefined
     this.#spent = undefined
   }
 
@@ -143,7 +149,14 @@ export class Planner {
       readyMs = Math.max(readyMs, coarse(this.#context.fromWallMs(expected.untilMs)) + ageMs)
     }
     if (facts.stripe !== undefined && counted.length === 0) readyMs = Math.max(readyMs, this.#outageEndMs(facts.stripe))
+    if (classOf(need, facts, counted) === 'kept') readyMs = Math.max(readyMs, this.#afterLiveMs(sinceMs))
     return need === 'last-copy' ? readyMs : this.#duringChecks(facts, counted, readyMs)
+  }
+
+  /** A kept chunk waits while live ones do, also for those that a scan has yet to find. */
+  #afterLiveMs(sinceMs: number): number {
+    this.#isLiveWaiting ??= this.#hasLiveWork()
+    return this.#isLiveWaiting ? (Math.floor(this.#context.nowMs() / recheckMs) + 1) * recheckMs : sinceMs + ageMs
   }
 
   #outageEndMs(stripe: StripeFacts): number {
@@ -176,7 +189,8 @@ export class Planner {
   classify({ facts, sinceMs }: Pick<RepairItem<ChunkFacts>, 'facts' | 'sinceMs'>): Classification | undefined {
     const { need, counted, spared } = redundancyOf(this.#parts.topology, facts)
     if (need === 'none' || need === 'lost' || need === 'checking' || need === 'surplus') return undefined
-    return { need, counted, spared, class: need, readyMs: this.readyMs(need, facts, counted, sinceMs) }
+    const readyMs = this.readyMs(need, facts, counted, sinceMs)
+    return { need, counted, spared, class: classOf(need, facts, counted), readyMs }
   }
 
   plan(item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> {
@@ -186,6 +200,7 @@ export class Planner {
     if (need !== item.class || readyMs > this.#context.nowMs()) return { kind: 'again', class: need, readyMs }
     if (need === 'last-copy') return this.#planCopy(item, now, slots, true)
     if (this.#budget.capped) return { kind: 'park', reason: 'budget' }
+    if (need === 'kept') return this.#planKept({ ...item, class: now.need }, now, slots)
     const { topology } = this.#parts
     const replaced = wouldDoubleUp(topology, need, item.facts, counted)
       ? undefined
@@ -194,6 +209,13 @@ export class Planner {
       return this.#planCopy(item, now, slots, false)
     const answer = this.#planCopy(item, now, slots, true)
     return answer.kind === 'start' ? { kind: 'start', plan: { floorOf: replaced.disk, ...answer.plan } } : answer
+  }
+
+  /** The copy takes no disk that is short of space, where it would cost other kept data its place. */
+  #planKept(item: RepairItem<ChunkFacts>, now: Redundancy, slots: SlotView): PlanAnswer<Plan> {
+    const answer = this.#planCopy(item, now, slots, false)
+    const isShort = answer.kind === 'start' && this.#parts.topology.disks.get(answer.plan.targetDisk)?.isShort === true
+    return isShort ? { kind: 'park', reason: 'no-space' } : answer
   }
 
   #planCopy(
@@ -292,6 +314,8 @@ export class Planner {
     const exclude = this.#disksOf(avoided)
     if (moving !== undefined)
       exclude.push(...[...topology.disks.keys()].filter((disk) => !this.#parts.takesMoved(disk)))
+    if (classOf(item.class, item.facts, counted) === 'kept')
+      exclude.push(...[...topology.disks.values()].flatMap(({ number, isShort }) => (isShort ? number : [])))
     if (isMove) exclude.push(...this.#keptForPuts(), ...this.#confining(counted, staying, wanted))
     if (wouldDoubleUp(topology, item.class, item.facts, counted) || awaitsReplacement(topology, item.class, counted))
       exclude.push(...[...topology.disks.keys()].filter((disk) => !takesTemporary(topology, disk)))

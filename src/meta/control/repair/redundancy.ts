@@ -35,6 +35,12 @@ export function redundancyOf(topology: Topology, facts: ChunkFacts): Redundancy 
   return need === valid.need ? valid : { ...valid, need }
 }
 
+/** A kept chunk comes after all live ones. Only a drain or the balancer moves it in its turn, because they wait for it. */
+export function classOf(need: RepairClass, { keptMs }: ChunkFacts, counted: readonly CountedCopy[]): RepairClass {
+  if (keptMs === undefined) return need
+  return counted.some(({ leaving }) => leaving) ? 'misplaced' : 'kept'
+}
+
 /** True for a replicated chunk in use whose replicas are all current, enough and well placed. */
 export function isComplete(topology: Topology, record: ChunkRecord): boolean {
   const { copies: wanted, replicas, stripe } = record

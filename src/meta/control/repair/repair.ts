@@ -27,7 +27,7 @@ import type { Plan, PlannerParts } from './plan.ts'
 import { coarse, kindOf, Planner } from './planner.ts'
 import { Salvage } from './salvage.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
-import { isComplete, type Redundancy, redundancyOf } from './redundancy.ts'
+import { classOf, isComplete, type Redundancy, redundancyOf } from './redundancy.ts'
 import { type CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
 import { countSharing, StripeMembers } from './stripes/members.ts'
 import { summarize } from './stripes/summary.ts'
@@ -36,6 +36,8 @@ import type { Summaries } from '../summaries/summaries.ts'
 
 export interface RepairParts extends PlannerParts, CopyParts {
   readonly summaries: Summaries
+  /** True while the search for under-replicated chunks goes on. */
+  isScanning(): boolean
   /** Chunks that could not be copied may be now. */
   unparked(): void
   /** A chunk is over-replicated. */
@@ -67,6 +69,8 @@ const dirtyPage = 64
 const roundMs = 2
 /** Park reasons that mean that no target exists. */
 export const noTargetReasons: readonly ParkReason[] = ['no-target', 'no-space', 'list-full']
+
+const lacksNodeReasons: readonly ParkReason[] = ['no-target', 'list-full', 'source-away']
 
 export class Repair {
   readonly queue: RepairQueue<Plan, ChunkFacts>
@@ -122,7 +126,7 @@ export class Repair {
       seemsLost: (chunk) => this.#seemsLost(chunk),
       judged: (chunk, facts, redundancy, sinceMs) => this.#enqueue(chunk, facts, redundancy, sinceMs),
     })
-    this.planner = new Planner(context, parts, this.budget, history, memberPlanner)
+    this.planner = new Planner(context, parts, this.budget, history, memberPlanner, () => this.#hasLiveWork())
     this.#salvage = new Salvage(context, parts, this.#copies, memberPlanner, () => this.holds.from === 'last-copy')
     this.#dirtyPump = new Worker(context, 'check changed chunks', () => this.#checkDirty())
     this.#alarm = new Alarm(context, () => this.schedule())
@@ -204,6 +208,14 @@ export class Repair {
     return this.queue.countParked(
       (reason, { class: need }) => noTargetReasons.includes(reason) && classes.includes(need),
     )
+  }
+
+  /** True while a live chunk may lack a replica that it can get without another node. */
+  #hasLiveWork(): boolean {
+    const lacksNode = this.queue.countParked(
+      (reason, { class: need }) => lacksNodeReasons.includes(reason) && underReplicatedClasses.includes(need),
+    )
+    return this.queue.short > lacksNode || this.#parts.isScanning()
   }
 
   /** True when every listed replica is valid, or every disk has one. For a member: when every node has a member. */
@@ -308,7 +320,7 @@ export class Repair {
   scanned(chunk: ChunkId, record: DiskChunkRecord & Pick<ChunkRecord, 'awaitsRefill'>, isRoutine: boolean): void {
     if (record.awaitsRefill === true) return
     if (record.stripe !== undefined) return this.members.scanned(chunk, record.stripe, record, isRoutine)
-    const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
+    const facts = this.#factsOf(chunk, record)
     // Computed only once: a new leader does this for every replica in the cluster.
     const redundancy = redundancyOf(this.#parts.topology, facts)
     const copying = facts.replicas.some((replica) => replica.state === 'copying')
@@ -320,6 +332,10 @@ export class Repair {
       if (none) this.#unclear.add(chunk)
       this.changed(chunk)
     } else this.#enqueue(chunk, facts, redundancy, undefined)
+  }
+
+  #factsOf(chunk: ChunkId, { copies, replicas, keptMs }: DiskChunkRecord): ChunkFacts {
+    return { wanted: copies, replicas, moving: this.#parts.moving(chunk), keptMs }
   }
 
   /** Has a member looked up that cannot be decoded. Returns false if it is already known to be lost. */
@@ -443,7 +459,7 @@ export class Repair {
     }
     if (record.stripe !== undefined) return this.members.check(record.stripe, { chunk, sinceMs })
     if (this.#stillCopying(chunk, record)) return
-    const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
+    const facts = this.#factsOf(chunk, record)
     this.#enqueue(chunk, facts, redundancyOf(this.#parts.topology, facts), sinceMs)
   }
 
@@ -482,7 +498,8 @@ export class Repair {
 
   #enqueue(chunk: ChunkId, facts: ChunkFacts, { need, counted }: Redundancy, sinceMs: number | undefined): void {
     const { topology } = this.#parts
-    if (facts.stripe !== undefined) this.minReplication.sawMember(chunk, facts.stripe.m)
+    if (facts.keptMs !== undefined) this.minReplication.forget(chunk)
+    else if (facts.stripe !== undefined) this.minReplication.sawMember(chunk, facts.stripe.m)
     else if (facts.wanted > 0) this.minReplication.saw(chunk, facts.wanted)
     if (need !== 'lost') this.lost.delete(chunk)
     else if (this.lost.add(chunk, mayRecover(facts, topology))) {
@@ -510,9 +527,10 @@ export class Repair {
     )
     const readyMs = this.planner.readyMs(need, facts, counted, since)
     const kept = summarize(topology, facts)
-    this.queue.put(chunk, { class: need, sinceMs: since, readyMs, facts: kept, kind: kindOf(kept) })
+    const rank = classOf(need, facts, counted)
+    this.queue.put(chunk, { class: rank, sinceMs: since, readyMs, facts: kept, kind: kindOf(kept) })
     if (unlisted !== undefined && this.queue.get(chunk) !== undefined)
-      this.queue.unlisted.subtract(unlisted.kind, need, 1)
+      this.queue.unlisted.subtract(unlisted.kind, rank, 1)
   }
 
   /** Frees the copy's slot before its commit, which is batched with those of later copies. */

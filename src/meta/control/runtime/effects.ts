@@ -73,6 +73,10 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
     case 'restored':
       term.undo.bytesChanged(effect.bytes)
       return own.discards.add(effect.manifest, effect.kind === 'restored')
+    case 'unmarkDue':
+      return term.undo.marks.restored()
+    case 'spares':
+      return term.undo.spares.added(effect.keptMs)
     case 'undoQueue':
       return term.undo.queueChanged(effect.bucket, effect.changedBytes)
     case 'undoPeriod':

@@ -17,6 +17,7 @@ import { DiskChecks } from '../reconcile/disk-checks.ts'
 import { Reconcile } from '../reconcile/reconcile.ts'
 import { DiskScan } from '../repair/disk-scan.ts'
 import { Repair } from '../repair/repair.ts'
+import { spaceDemandOf } from '../space/repair-demand.ts'
 import type { LeaderContext } from './leader-context.ts'
 import type { ReplicaChanges } from './replica-changes.ts'
 import type { Balance } from '../placement/balance.ts'
@@ -81,6 +82,7 @@ export function repairOf(term: Controllers, own: PrivateControllers): Repair {
     repaired: (chunk, disks, source) => term.scrub.repaired(chunk, disks, source),
     unsafeStripe: () => term.erasure.foundUnsafe(),
     summaries: term.summaries,
+    isScanning: () => !own.scan().scan.isIdle,
     unparked: () => own.scan().reconsider(),
     rescanAll: () => own.scan().addAll(),
     // A chunk that did not fit the queue needs a rescan. A troubled disk is preferred, which many such chunks share.
@@ -250,7 +252,8 @@ export function pressureOf(term: Controllers, garbage: Garbage, deletes: Deletes
     topology,
     garbage,
     isDeleting: (disk) => deletes.isBusy(disk),
-    repairLacksSpace: () => repair.queue.countParked((reason) => reason === 'no-space') > 0,
+    repairDemand: () => spaceDemandOf(repair.queue),
+    gotRoom: () => repair.unpark(),
     hurryConversion: () => term.erasure.hurry(),
     conversionWaits: () => term.erasure.waitsForSpace,
     undo: term.undo,

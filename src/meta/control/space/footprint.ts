@@ -26,7 +26,9 @@ export function footprintOfChunks(points: MetaPoints, chunks: readonly ChunkId[]
     const chunk = points.chunk(id)
     if (chunk === undefined || chunk.pinned || chunk.references > 1) continue
     for (const { disk, state } of chunk.replicas) {
-      if (state !== 'missing') bytes.set(disk, (bytes.get(disk) ?? 0) + scale * recordBytes(chunk.length))
+      // A replica that is pending deletion frees its space in any case.
+      if (state === 'missing' || state === 'deleting') continue
+      bytes.set(disk, (bytes.get(disk) ?? 0) + scale * recordBytes(chunk.length))
     }
     const stripe =
       chunk.stripe === undefined ? undefined : points.records.get(erasureKeys.stripe(chunk.stripe), stripeRecord)

@@ -4,12 +4,19 @@
  *
  * Each pass takes the oldest manifests that have replicas on a filesystem that lacks room. The grace period yields by
  * the heartbeats alone. Backups and downloads yield only to a writer or to repair, and only on full filesystems.
- * Undo yields before them, but never by the heartbeats alone.
+ * Undo yields before them, but never by the heartbeats alone. Its recent versions yield only to a last replica and to a
+ * put that would fail.
  */
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import { leastGraceMs, type YieldingClaim, yieldsWith } from '../../../core/space/claims.ts'
-import { expectedBytes, type FilesystemRoom, isUnderPressure, lackingBytes } from '../../../core/space/pressure.ts'
+import {
+  expectedBytes,
+  type FilesystemRoom,
+  isUnderPressure,
+  lackingBytes,
+  lackingForPuts,
+} from '../../../core/space/pressure.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { Garbage } from '../gc/garbage.ts'
@@ -20,6 +27,7 @@ import type { Topology } from '../nodes/topology.ts'
 import { type DiskView, isWritable, keptForClients } from '../nodes/views.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf, hasParts } from './footprint.ts'
+import type { RepairDemand } from './repair-demand.ts'
 import type { Undo } from '../undo/undo.ts'
 
 export interface PressureParts {
@@ -27,8 +35,9 @@ export interface PressureParts {
   readonly garbage: Garbage
   readonly undo: Undo
   isDeleting(disk: DiskNumber): boolean
-  /** True while repair or a drain finds no disk with room. */
-  repairLacksSpace(): boolean
+  repairDemand(): RepairDemand
+  /** A filesystem is no longer short of space. */
+  gotRoom(): void
   /** Starts erasure coding early. True if that is about to free space. */
   hurryConversion(): boolean
   /** True while objects wait for stripes on disks that are short of space. */
@@ -104,8 +113,11 @@ export class SpacePressure {
       const isDone = nowMs - release.atMs > (this.#parts.isDeleting(number) ? releasedMs : passMs)
       if (release.bytes <= 0 || isDone) this.#released.delete(number)
     }
-    disk.isShort = isUnderPressure(this.#roomOf(disk))
-    this.#parts.undo.space.heard(disk)
+    const [room, wasShort] = [this.#roomOf(disk), disk.isShort]
+    disk.isShort = isUnderPressure(room)
+    if (wasShort && !disk.isShort) this.#parts.gotRoom()
+    this.#parts.undo.space.heard(disk, lackingForPuts(room))
+    this.#parts.undo.marks.check()
     if (disk.isShort) this.#alarm.setEarlier(nowMs + passMs)
     else Object.assign(disk, { expectsRoom: false, comingBytes: 0 })
   }
@@ -149,7 +161,11 @@ export class SpacePressure {
     if (context.nowMs() < garbage.manifests.opensMs && (await this.#hasDeletedData())) {
       await context.sleep(Math.max(0, garbage.manifests.opensMs - context.nowMs()))
     }
-    const repairLacksSpace = this.#parts.repairLacksSpace()
+    const { lacksSpace: repairLacksSpace, isLastCopy, hasMoves } = this.#parts.repairDemand()
+    const metaLacksSpace = context.replicator.refusesGrowth()
+    const putFails =
+      this.#demands.has('download') || (this.#demands.has('backup') && this.#parts.undo.space.putsWouldFail())
+    const takesRecent = isLastCopy || putFails
     if (repairLacksSpace) this.#demands.add('backup')
     const demanded = (['backup', 'download'] as const).filter((claim) => this.#demands.delete(claim))
     const rooms = this.#rooms()
@@ -158,15 +174,19 @@ export class SpacePressure {
       const fromMs = this.#dueBeforeMs()
       await this.#release('grace', rooms)
       if (!context.deletesHeld) await this.#countExpiring('grace', rooms, fromMs)
-      const needsHeadroom = repairLacksSpace || context.replicator.refusesGrowth()
+      const needsHeadroom = repairLacksSpace || metaLacksSpace
       if (needsHeadroom || demanded.length > 0 || this.#parts.conversionWaits()) {
-        await this.#releaseKept('grace', rooms, fromMs, needsHeadroom ? 'grace' : 'backup')
+        const upTo = needsHeadroom ? 'grace' : 'backup'
+        // A disk that still has room keeps its spare replicas. The last ones would otherwise end up on the full disk.
+        const full = new Map([...rooms].filter(([, room]) => metaLacksSpace || lackingBytes('backup', room) > 0))
+        await this.#releaseKept('grace', full, fromMs, { upTo, takesRecent: metaLacksSpace })
       }
+      if (takesRecent) await this.#releaseKept('grace', rooms, fromMs, { upTo: 'backup', takesRecent })
       if (repairLacksSpace && [...topology.disks.keys()].some((disk) => topology.isDraining(disk))) {
         const forMoves = roomsForMoves(rooms)
         await this.#release('backup', forMoves)
         await this.#releaseKept('backup', forMoves, fromMs)
-      }
+      } else if (hasMoves) await this.#releaseKept('grace', roomsForMoves(rooms), fromMs, { upTo: 'backup' })
       for (const claim of demanded) {
         // Waiting for quiet disks at each step would stall writers for a backup that is incomplete anyway.
         const isGivenUp = garbage.manifests.holders.get(claim)?.isGivenUp?.() === true
@@ -174,7 +194,7 @@ export class SpacePressure {
         await this.#release(claim, full)
         // Data under this claim may still be within the floor. Writers and stronger claims wait for it.
         if (full.size > 0 && !context.deletesHeld) await this.#countExpiring(claim, full, fromMs)
-        await this.#releaseKept(claim, full, fromMs)
+        await this.#releaseKept(claim, full, fromMs, { takesRecent })
       }
     }
     for (const disk of topology.disks.values()) {
@@ -192,11 +212,23 @@ export class SpacePressure {
   }
 
   /** Takes from undo what the trash could not give, up to the room that a claim of the kind `upTo` gives way to. */
-  async #releaseKept(last: YieldingClaim, rooms: Rooms, fromMs: number, upTo = last): Promise<void> {
+  async #releaseKept(
+    last: YieldingClaim,
+    rooms: Rooms,
+    fromMs: number,
+    { upTo = last, takesRecent = false }: { upTo?: YieldingClaim; takesRecent?: boolean } = {},
+  ): Promise<void> {
     const needOf = (room: Room): number => lackingBytes(upTo, room) - (upTo === 'grace' ? room.expiringBytes : 0)
     const shared = new Map([...rooms.values()].map((room) => [room, { bytes: needOf(room) }]))
     const needs = new Map([...rooms].map(([disk, room]) => [disk, shared.get(room) ?? { bytes: 0 }]))
-    if (!(await this.#parts.undo.space.release(needs, last, expiringMs))) return
+    const trimmed: Footprint = new Map()
+    const hasForgotten = await this.#parts.undo.space.release(
+      needs,
+      { last, aheadMs: expiringMs, takesRecent },
+      trimmed,
+    )
+    if (!hasForgotten && trimmed.size === 0) return
+    this.#countReleased(trimmed, rooms)
     await this.#release(last, rooms)
     await this.#countExpiring(last, rooms, fromMs)
   }

@@ -1,5 +1,5 @@
 /**
- * The further failures that every chunk survives, by its actual placement. The repair queue has each chunk that is
+ * The further failures that every live chunk survives, by its actual placement. The repair queue has each chunk that is
  * spread worse than the live disks allow, so the topology gives the figures for all others.
  */
 
@@ -29,7 +29,7 @@ export async function dataTolerance(topology: Topology, repair: Repair): Promise
   const all: Tolerance[] = repair.lost.size > 0 ? [() => 0] : []
   if (wanted !== undefined) {
     all.push(ofReplicas(topology.live, wanted), ...schemes.map((scheme) => ofScheme(topology.live, scheme)))
-    for (const { facts } of queuedIn(repair.queue)) all.push(ofQueued(topology, facts))
+    for (const { facts } of queuedIn(repair.queue)) if (facts.keptMs === undefined) all.push(ofQueued(topology, facts))
   }
   const least: Tolerance = (level) =>
     all.reduce((min, one) => Math.min(min, Math.max(0, one(level))), Number.POSITIVE_INFINITY)

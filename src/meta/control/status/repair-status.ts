@@ -36,7 +36,10 @@ import { checkingSummary } from './checking-status.ts'
 type Status = Required<holdfast.v1.RepairStatus.$Properties>
 /** The controllers' part of the reply. The rest comes from StatChunk. */
 export type WhyPart = Omit<holdfast.v1.WhyChunkReply.$Properties, 'stat'>
-export type AskedChunk = Pick<ChunkRecord, 'copies' | 'replicas' | 'references' | 'pinned' | 'commitId' | 'stripe'>
+export type AskedChunk = Pick<
+  ChunkRecord,
+  'copies' | 'replicas' | 'references' | 'pinned' | 'commitId' | 'stripe' | 'keptMs'
+>
 
 /** Maximum number of running copies listed. */
 const copiesMax = 256
@@ -99,7 +102,8 @@ async function repairDetails(
     repair: repairSummary(context, topology, repair, stored, measured, surplus),
     copies: copies.map(({ item, plan, startedMs }) => ({
       chunk: item.chunk,
-      class: item.class,
+      // Released clients reject the name `kept`.
+      class: item.class === 'kept' ? 'misplaced' : item.class,
       from: plan.source,
       to: plan.target,
       runningMs: Math.round(nowMs - startedMs),
@@ -145,7 +149,7 @@ async function whyChunk(
   const isNeeded = hasCopy
     ? isReferenced(record)
     : !(await discardedOf(context.queries, [{ chunk, record }])).has(chunk)
-  const facts = isNeeded ? factsOf(context.points, chunk, record) : { wanted: 0, replicas }
+  const facts: ChunkFacts = isNeeded ? factsOf(context.points, chunk, record) : { wanted: 0, replicas }
   const { need, counted } = redundancyOf(topology, facts)
   const failures = repair.failuresOf(chunk)
   const queued = queuedOf(context, repair, chunk)
@@ -155,6 +159,7 @@ async function whyChunk(
   let summary = need === 'lost' ? lostSummary(replicas, topology, held) : summaryOf(need, queued)
   const problem = stripe === undefined && need !== 'checking' ? spreadProblem(topology, facts) : ''
   if (problem !== '') summary = `${problem}; ${summary}`
+  if (facts.keptMs !== undefined) summary = `only undo keeps it, so it is repaired last; ${summary}`
   const isSalvageHeld = need === 'lost' && held !== undefined
   if (stripe !== undefined && position >= 0) {
     summary = `${roleOf(stripe, position)}: ${isSalvageHeld ? summary : members[position]}`

@@ -39,8 +39,8 @@ export function countStripes(topology: Topology, { queue }: Pick<Repair, 'queue'
     unit: 'node' as MemberUnit,
   }
   const nodes = nodesInService(topology)
-  const add = (need: RepairClass, { stripe, replicas }: ChunkFacts, size: number): void => {
-    if (stripe === undefined || need === 'surplus') return
+  const add = (need: RepairClass, { stripe, replicas, keptMs }: ChunkFacts, size: number): void => {
+    if (stripe === undefined || need === 'surplus' || keptMs !== undefined) return
     const isMissing = need !== 'misplaced' && topology.counted(replicas).length === 0
     if (isMissing) counts.missing += size
     if (isMissing && need === 'last-copy') counts.withoutSpare += size

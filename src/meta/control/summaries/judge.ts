@@ -5,7 +5,7 @@ import type { DiskNumber } from '../../../model/ids.ts'
 import { repairClasses } from '../../../model/states.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { type ChunkFacts, memberFactsOf } from '../repair/chunk-facts.ts'
-import { redundancyOf } from '../repair/redundancy.ts'
+import { classOf, redundancyOf } from '../repair/redundancy.ts'
 import type { Repair } from '../repair/repair.ts'
 import { dependsOnMachine, moverOf, validCopiesOf } from '../repair/stripes/spread.ts'
 import { candidatesFor } from '../repair/stripes/targets.ts'
@@ -44,7 +44,8 @@ export class CountJudge {
   }
 
   replicated(count: ChunkCount): Verdict {
-    return this.#judge(count, { wanted: count.copies, replicas: replicasOn(count.disks) })
+    const keptMs = count.use === 'kept' ? 1 : undefined
+    return this.#judge(count, { wanted: count.copies, replicas: replicasOn(count.disks), keptMs })
   }
 
   /** The members on one disk. The worst stripe that they may be in decides when they are due. */
@@ -125,7 +126,7 @@ export class CountJudge {
       queue.unlisted.get(kind)?.sinceMs ?? Number.POSITIVE_INFINITY,
     )
     const readyMs = planner.readyMs(need, facts, counted, sinceMs)
-    const item = { class: need, attempts: 0, sinceMs, readyMs, facts, kind }
+    const item = { class: classOf(need, facts, counted), attempts: 0, sinceMs, readyMs, facts, kind }
     const verdict = (work: Verdict['work'], state: Group['state']): Verdict => ({
       work,
       groups: [
@@ -141,14 +142,14 @@ export class CountJudge {
     // A surplus replica may be trimmed even while copies have to wait.
     if (counted.length > facts.wanted) return verdict('due', 'ready')
     if (readyMs > this.#nowMs) return verdict('later', 'waiting')
-    if (queue.isHeld(need)) return verdict('later', 'ready')
+    if (queue.isHeld(item.class)) return verdict('later', 'ready')
     const { stripe } = facts
     if (stripe !== undefined) {
       const isStuck =
         hasSameTargets && !this.#hasFullDisk() && candidatesFor(this.#topology, { ...facts, stripe }, []).length === 0
       return isStuck ? verdict('later', 'no-target') : verdict('due', 'ready')
     }
-    const obstacle = planner.obstacle({ ...item, chunk: 0 }, counted)
+    const obstacle = planner.obstacle({ ...item, class: need, chunk: 0 }, counted)
     return verdict(obstacle === undefined ? 'due' : 'later', obstacle ?? 'ready')
   }
 

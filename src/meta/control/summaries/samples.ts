@@ -2,7 +2,7 @@
 
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
-import { currentDisks } from '../../../core/meta/summaries/placements.ts'
+import { currentDisks, useOf } from '../../../core/meta/summaries/placements.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { MetaQueries } from '../../state/queries.ts'
 import type { ChunkFacts } from '../repair/chunk-facts.ts'
@@ -18,9 +18,8 @@ export function kindOfCount({ use, copies, disks }: Pick<ChunkCount, 'use' | 'co
 }
 
 /** The kind of the count that includes a chunk with these facts. */
-export function countedKindOf(facts: Pick<ChunkFacts, 'wanted' | 'replicas'> & { readonly stripe?: unknown }): string {
-  const use = facts.stripe === undefined ? 'replicated' : 'member'
-  return kindOfCount({ use, copies: facts.wanted, disks: currentDisks(facts) })
+export function countedKindOf(facts: Omit<ChunkFacts, 'stripe'> & { readonly stripe?: unknown }): string {
+  return kindOfCount({ use: useOf(facts), copies: facts.wanted, disks: currentDisks(facts) })
 }
 
 export interface Sample {

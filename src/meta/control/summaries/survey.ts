@@ -189,7 +189,7 @@ export class Survey {
     const verdicts = new Map<ChunkCount, Verdict>()
     for (const count of counts.chunks) {
       const { use, copies, disks } = count
-      if (use === 'replicated' && disks.length >= copies) verdicts.set(count, judge.replicated(count))
+      if (use !== 'member' && disks.length >= copies) verdicts.set(count, judge.replicated(count))
       else if (copies === 1 && disks.length === 1) verdicts.set(count, judge.members(count, disks[0] as DiskNumber))
       if (context.nowMs() >= sliceEndMs) await pause()
     }
@@ -212,7 +212,7 @@ export class Survey {
   #readIndexes({ chunks, replicas }: PlacementCounts, requested: ReadonlySet<DiskNumber>): void {
     const { repair } = this.#parts
     repair.judgeQueued()
-    const short = chunks.filter(({ use, copies, disks }) => use === 'replicated' && disks.length < copies)
+    const short = chunks.filter(({ use, copies, disks }) => use !== 'member' && disks.length < copies)
     if (short.reduce((sum, { count }) => sum + count, 0) > indexedMax || repair.queue.fill > 0.5)
       this.#scan(short, true)
     else if (short.length > 0) this.#reads.underReplicated()
@@ -244,7 +244,7 @@ export class Survey {
       const dependsOnOthers = count.use === 'member' || group === undefined
       const isConcerned = dependsOnOthers ? requested.size > 0 : count.disks.some((disk) => requested.has(disk))
       if (isConcerned || this.#later.has(kindOfCount(count)))
-        (group?.class === 'misplaced' ? others : urgent).push(count)
+        (group?.class === 'misplaced' || count.use === 'kept' ? others : urgent).push(count)
     }
     this.#later = later
     this.#scan(urgent, true)

@@ -70,8 +70,8 @@ export class UndoQueues {
     return queues
   }
 
-  /** The oldest entries of all buckets, oldest first. */
-  async oldest(limit: number): Promise<Queued[]> {
+  /** The oldest entries of all buckets, oldest first. A bucket ends at its first entry that is not admitted. */
+  async oldest(limit: number, admits = (_bucket: number, _removedMs: number): boolean => true): Promise<Queued[]> {
     const context = this.#context
     const heads = new IndexedHeap<number, Pick<QueueRecord, 'first' | 'end' | 'oldestMs'>>(
       (a, b) => context.startOf(a.oldestMs) - context.startOf(b.oldestMs),
@@ -80,7 +80,11 @@ export class UndoQueues {
     const { records } = context.points
     const found: Queued[] = []
     for (let head = heads.peek(); head !== undefined && found.length < limit; head = heads.peek()) {
-      const [bucket, { first, end }] = [head.key, head.value]
+      const [bucket, { first, end, oldestMs }] = [head.key, head.value]
+      if (!admits(bucket, oldestMs)) {
+        heads.delete(bucket)
+        continue
+      }
       found.push({ bucket, position: first, entry: entryAt(records, bucket, first) })
       if (first + 1 === end) heads.delete(bucket)
       else heads.set(bucket, { first: first + 1, end, oldestMs: entryAt(records, bucket, first + 1)?.removedMs ?? 0 })

@@ -1,6 +1,6 @@
 /**
- * Forgets the oldest kept versions where their space is needed (docs/RULES.md, undo rule 3). Their manifests then enter
- * the trash, and ../space/pressure.ts treats them like any other.
+ * Frees the space of undo where it is needed: first spare replicas, and then versions (docs/RULES.md, undo rule 3). The
+ * manifests of forgotten versions enter the trash, and ../space/pressure.ts treats them like any other.
  */
 
 import { Semaphore } from '../../../base/async/semaphore.ts'
@@ -10,29 +10,37 @@ import { undoBatchMax } from '../../../core/meta/undo/schema.ts'
 import { type YieldingClaim, yieldsWith } from '../../../core/space/claims.ts'
 import { debtAfter, isFilled, type UndoDebt } from '../../../core/space/undo-debt.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
-import { limits } from '../../../model/limits.ts'
+import { copiesDefault, limits, majority } from '../../../model/limits.ts'
 import type { Trash } from '../gc/trash.ts'
 import type { Topology } from '../nodes/topology.ts'
-import type { DiskView } from '../nodes/views.ts'
+import { type DiskView, isWritable } from '../nodes/views.ts'
+import { replicasAmong } from '../placement/write-capacity.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf, recordBytes } from '../space/footprint.ts'
 import type { KeptBytes } from './kept-bytes.ts'
+import type { Need, Needs } from './needs.ts'
 import type { Queued, UndoQueues } from './queues.ts'
+import type { SpareReplicas } from './spare-replicas.ts'
+import { YieldOrder } from './yield-order.ts'
 
-interface Need {
-  bytes: number
-  /** Nothing waits for the space, so no larger object is given up for it. */
-  readonly canWait?: boolean
+interface Demand {
+  /** Only data whose other claims yield with this one helps, at most `aheadMs` from now. */
+  readonly last: YieldingClaim
+  readonly aheadMs: number
+  /** Recent versions may be forgotten. */
+  readonly takesRecent: boolean
+  /** Recent versions keep their spare replicas too. */
+  readonly isRoutine?: boolean
 }
-
-/** The bytes to free. The disks of one filesystem share an object. */
-type Needs = ReadonlyMap<DiskNumber, Need>
 
 interface Parts {
   readonly topology: Topology
   readonly trash: Trash
   readonly queues: UndoQueues
   readonly bytes: KeptBytes
+  readonly spares: SpareReplicas
+  /** Spare replicas were given up. */
+  trimmed(): void
 }
 
 /** The chunk records that one batch reads. */
@@ -56,6 +64,7 @@ export class UndoSpace {
   readonly #parts: Parts
   /** By the first disk of each filesystem. */
   readonly #debts = new Map<DiskNumber, UndoDebt>()
+  readonly #order: YieldOrder
   readonly #turn = new Semaphore(1)
   readonly #worker: Worker
   readonly #alarm: Alarm
@@ -64,6 +73,7 @@ export class UndoSpace {
   constructor(context: LeaderContext, parts: Parts) {
     this.#context = context
     this.#parts = parts
+    this.#order = new YieldOrder(context)
     this.#worker = new Worker(context, 'limit the space of undo', () => this.#pay())
     this.#alarm = new Alarm(context, () => this.#worker.kick())
   }
@@ -78,10 +88,10 @@ export class UndoSpace {
   }
 
   /** Call it after a heartbeat has updated the disk. */
-  heard(disk: DiskView): void {
+  heard(disk: DiskView, lackingBytes: number): void {
     const group = this.#parts.topology.filesystems.groupOf(disk)
     const { capacityBytes, usedBytes, freeForNewBytes: freeBytes, isShort, writtenBytes } = disk
-    const use = { capacityBytes, usedBytes, freeBytes, isShort, storedBytes: 0, undoBytes: 0 }
+    const use = { capacityBytes, usedBytes, freeBytes, isShort, lackingBytes, storedBytes: 0, undoBytes: 0 }
     for (const { liveBytes, undoBytes } of group) {
       use.storedBytes += liveBytes
       use.undoBytes += undoBytes
@@ -92,26 +102,45 @@ export class UndoSpace {
     if (writtenBytes > 0 && isFilled(use)) this.#alarm.setEarlier(this.#context.nowMs() + restMs)
   }
 
-  /**
-   * Forgets versions until `needs` are met by data whose claims yield with `last`, at most `aheadMs` from now. True if it
-   * forgot any.
-   */
-  async release(needs: Needs, last: YieldingClaim, aheadMs: number): Promise<boolean> {
+  /** True if the filesystems that are not short of space could not take a put by themselves. */
+  putsWouldFail(): boolean {
+    const { topology } = this.#parts
+    const open = [...topology.disks.values()].filter(
+      (disk) => !disk.isShort && isWritable(disk, topology.nodeOf(disk.number)),
+    )
+    return replicasAmong(topology, open) < majority(topology.limited(copiesDefault))
+  }
+
+  /** Gives up spare replicas, which it adds to `trimmed`, and then versions until `needs` are met. True if it forgot any. */
+  async release(needs: Needs, demand: Demand, trimmed: Footprint = new Map()): Promise<boolean> {
+    const { queues, spares } = this.#parts
+    const lacks = (): boolean => [...needs.values()].some(({ bytes }) => bytes > 0) && !this.#context.deletesHeld
+    if (!lacks()) return false
     const release = await this.#turn.acquire()
     try {
+      const beforeMs = demand.isRoutine === true ? this.#order.recentFromMs : Number.POSITIVE_INFINITY
+      await spares.trim(needs, beforeMs, trimmed, () => this.#progressed())
+      if (trimmed.size > 0) this.#parts.trimmed()
       let count = 0
-      while ([...needs.values()].some(({ bytes }) => bytes > 0) && !this.#context.deletesHeld) {
-        this.#worker.progressed()
-        // That task also runs this loop, or waits for it.
-        this.#context.task('reclaim space').progressed()
-        const chosen = await this.#choose(needs, last, aheadMs)
-        if (chosen.length === 0 || !(await this.#parts.queues.forget(chosen, 'space'))) break
-        count += chosen.length
+      for (const admits of lacks() ? this.#order.groups(await queues.read(), demand.takesRecent) : []) {
+        while (lacks()) {
+          this.#progressed()
+          const chosen = await this.#choose(await queues.oldest(undoBatchMax, admits), needs, demand)
+          if (chosen === 'wait') return count > 0
+          if (chosen.length === 0 || !(await queues.forget(chosen, 'space'))) break
+          count += chosen.length
+        }
       }
       return count > 0
     } finally {
       release()
     }
+  }
+
+  #progressed(): void {
+    this.#worker.progressed()
+    // That task also runs these loops, or waits for them.
+    this.#context.task('reclaim space').progressed()
   }
 
   #firstOf(disk: DiskView): DiskNumber {
@@ -126,30 +155,40 @@ export class UndoSpace {
       await bytes.refresh()
       this.#estimateMs = startMs + restFactor * (context.nowMs() - startMs)
     }
+    const isShort = [...topology.disks.values()].some((disk) => disk.isShort)
+    this.#order.watch(await this.#parts.queues.read(), isShort)
+    // To forget what another claim holds would free nothing in time.
+    await this.#payDebts('urgentBytes', { last: 'grace', aheadMs: 0, takesRecent: this.putsWouldFail() })
+    await this.#payDebts('bytes', { last: 'download', aheadMs: 0, takesRecent: false, isRoutine: true })
+  }
+
+  async #payDebts(kind: 'bytes' | 'urgentBytes', demand: Demand): Promise<void> {
     const debts = new Map(
-      [...this.#debts].map(([disk, debt]) => [disk, { bytes: debt.bytes, owed: debt.bytes, canWait: true }]),
+      [...this.#debts].map(([disk, debt]) => [disk, { bytes: debt[kind], owed: debt[kind], canWait: true }]),
     )
-    const needs = [...topology.disks.values()].flatMap((disk) => {
+    const needs = [...this.#parts.topology.disks.values()].flatMap((disk) => {
       const debt = debts.get(this.#firstOf(disk))
       return debt === undefined ? [] : [[disk.number, debt] as const]
     })
-    await this.release(new Map(needs), 'download', 0)
+    await this.release(new Map(needs), demand)
     for (const [disk, { bytes: left, owed }] of debts) {
       const debt = this.#debts.get(disk)
-      if (debt !== undefined) this.#debts.set(disk, { ...debt, bytes: debt.bytes - owed + left })
+      if (debt !== undefined) this.#debts.set(disk, { ...debt, [kind]: debt[kind] - owed + left })
     }
   }
 
-  /** The oldest entries, up to the last one that helps. Subtracts their bytes from `needs`. */
-  async #choose(needs: Needs, last: YieldingClaim, aheadMs: number): Promise<Queued[]> {
-    const { queues, bytes: estimate, topology } = this.#parts
+  /**
+   * The entries up to the last one that helps. Subtracts their bytes from `needs`. `wait`: the next one helps once the
+   * need has grown or another claim has yielded, so no later group may go in its place.
+   */
+  async #choose(oldest: Queued[], needs: Needs, { last, aheadMs }: Demand): Promise<Queued[] | 'wait'> {
+    const { bytes: estimate, topology } = this.#parts
     const lacks = (disk: DiskNumber): boolean => (needs.get(disk)?.bytes ?? 0) > 0
-    const oldest = await queues.oldest(undoBatchMax)
     const batch = { references: new Map<string, number>(), chunks: 0 }
     let [read, helping] = [0, 0]
     for (const queued of oldest) {
       const freed = this.#freedBy(queued, batch, last, aheadMs)
-      if (freed === undefined || isTooLarge(freed, needs)) return oldest.slice(0, helping)
+      if (freed === undefined || isTooLarge(freed, needs)) return helping === 0 ? 'wait' : oldest.slice(0, helping)
       read++
       if ([...freed.keys()].some(lacks)) helping = read
       for (const [disk, bytes] of freed) {

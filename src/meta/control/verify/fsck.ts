@@ -127,7 +127,7 @@ export async function checkChunks(
     const { length, copies } = record
     if (!isParity) reply.bytes += length
     const isSafe = counted >= copies && !stripes.sharesNode(listed) && !stripes.dependsOnMachine(listed)
-    if (isSafe || discarded.has(chunk)) continue
+    if (isSafe || discarded.has(chunk) || isKept(context, record)) continue
     if (record.awaitsRefill === true) {
       reply.short++
       restoring++
@@ -165,6 +165,11 @@ export async function checkChunks(
     problems,
     next,
   }
+}
+
+/** A mark outlasts the restore of its object by a few entries. */
+function isKept({ points }: LeaderContext, { keptBy }: ChunkRecord): boolean {
+  return keptBy !== undefined && points.manifest(keptBy)?.state !== 'committed'
 }
 
 /** The chunks that only deleted objects refer to. Parity is deleted with the data of its stripe. */

@@ -1,7 +1,7 @@
 /** The production nodes and SDK on virtual time, with little free space on each disk. */
 
 import type { MetaConfig } from '../../../../src/config/types.ts'
-import type { Store } from '../../../../src/sdk/api/types.ts'
+import type { PutOptions, Store } from '../../../../src/sdk/api/types.ts'
 import { fastTimers } from '../../../../src/sim/cluster/meta-config.ts'
 import { SecureCluster } from '../../../storage/access/kit.ts'
 import { content } from '../../../support/content.ts'
@@ -20,28 +20,45 @@ export class SmallDisks {
     this.cluster = new SecureCluster(mode, metas, { gcGraceYields: true, health: fastTimers.health, ...config })
   }
 
-  /** One storage node for each number, with room for about that many times `body`. */
-  async start(rooms: readonly number[] = [16, 16, 16]): Promise<this> {
-    this.store = await this.cluster.start(rooms.length)
-    for (const [i, objects] of rooms.entries())
-      this.cluster.storages[i]?.devices[0]?.fill(unusedBytes + objects * body.length)
+  /** One storage node for each entry, and one disk for each number, with room for about that many times `body`. */
+  async start(
+    rooms: readonly (number | readonly number[])[] = [16, 16, 16],
+    machines: readonly string[] = [],
+  ): Promise<this> {
+    const nodes = rooms.map((room) => [room].flat())
+    this.store = await this.cluster.start(nodes.map(({ length }, i) => ({ disks: length, machine: machines[i] })))
+    for (const [i, disks] of nodes.entries())
+      for (const [disk, objects] of disks.entries())
+        this.cluster.storages[i]?.devices[disk]?.fill(unusedBytes + objects * body.length)
     await this.cluster.pass(7000)
     return this
   }
 
   /** Resolves to the error code, or `none`. */
-  put(key: string, bytes: Uint8Array = body): Promise<string> {
-    return this.cluster.run(codeOf(this.store.put('photos', key, bytes)))
+  put(key: string, bytes: Uint8Array = body, options?: PutOptions): Promise<string> {
+    return this.cluster.run(
+      codeOf(this.store.put('photos', key, bytes, { replicas: Math.min(3, this.cluster.storages.length), ...options })),
+    )
   }
 
   /** Puts objects until one is refused, and returns their keys. */
-  async fill(prefix = 'k'): Promise<string[]> {
+  async fill(prefix = 'k', options?: PutOptions): Promise<string[]> {
     const keys: string[] = []
-    while ((await this.put(`${prefix}${keys.length}`)) === 'none') {
+    while ((await this.put(`${prefix}${keys.length}`, body, options)) === 'none') {
       keys.push(`${prefix}${keys.length}`)
       await this.cluster.pass(300)
     }
     return keys
+  }
+
+  /** The node's first disk fails at its next write. */
+  async failDisk(node: number): Promise<void> {
+    const device = this.cluster.storages[node]?.devices[0]
+    if (device !== undefined) device.failWrites = true
+    const hasFailed = async (): Promise<boolean> =>
+      (await this.cluster.run(this.store.admin.status())).nodes[node]?.disks.some(({ state }) => state !== 'ok') ===
+      true
+    for (let i = 0; !(await hasFailed()); i++) await this.put(`probe${i}`, body.subarray(0, 100))
   }
 
   async remove(keys: readonly string[]): Promise<void> {

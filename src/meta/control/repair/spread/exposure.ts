@@ -79,7 +79,7 @@ export function queuedIn(queue: RepairQueue<CopyPlan, ChunkFacts>): Queued[] {
 export function countExposed(topology: Topology, queue: RepairQueue<CopyPlan, ChunkFacts>): ExposureCounts {
   const counts = { singleZone: 0, singleMachine: 0, poorlySpread: 0, complete: 0 }
   for (const { class: need, facts, size } of queuedIn(queue)) {
-    if (need === 'surplus') continue
+    if (need === 'surplus' || facts.keptMs !== undefined) continue
     const counted = [...topology.counted(facts.replicas), ...checkingOf(topology, facts.replicas)]
     const exposure = exposureOf(topology, facts, counted)
     if (exposure.singleZone) counts.singleZone += size

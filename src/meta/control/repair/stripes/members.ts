@@ -29,8 +29,11 @@ export interface MemberParts {
 
 /** Counts the queued members that share a place although the cluster has enough `places`. Visits every repair group. */
 export function countSharing(queue: RepairQueue<CopyPlan, ChunkFacts>, places: Record<MemberUnit, number>): number {
-  const shares = ({ stripe }: ChunkFacts): boolean =>
-    stripe !== undefined && stripe.summary?.crowding === stripe.unit && places[stripe.unit] >= stripe.k + stripe.m
+  const shares = ({ stripe, keptMs }: ChunkFacts): boolean =>
+    keptMs === undefined &&
+    stripe !== undefined &&
+    stripe.summary?.crowding === stripe.unit &&
+    places[stripe.unit] >= stripe.k + stripe.m
   const running = queue.runningCopies().filter(({ item }) => item.class === 'misplaced' && shares(item.facts))
   return queue.groups.reduce((sum, { facts, size }) => sum + (shares(facts) ? size : 0), running.length)
 }

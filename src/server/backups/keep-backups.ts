@@ -274,7 +274,7 @@ class Keeper {
     // A backup can take long, and a hold may have begun meanwhile.
     const latest = isCurrent ? standings : await this.#askStandings(status, backups)
     await backups.prune(latest, newest, await this.#kept(latest, false))
-    this.#checker?.offer(latest)
+    this.#checker?.offer(latest, this.#wantsJournal)
     if (!isClaimed) return 'the leader has not recorded it'
     return isSpread ? undefined : `it has no second copy: ${[...backups.faults.values()].join('; ')}`
   }

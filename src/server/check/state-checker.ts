@@ -3,7 +3,7 @@
  * journal must give the next backup. A member also compares its state with the others once, because the fault may be older
  * than its backups.
  *
- * Invariants: a check that cannot run reports no wrong state. The running state is never changed: the meta node is restarted,
+ * Invariants: a check that cannot run reports that, and no wrong state. The running state is never changed: the meta node is restarted,
  * and its start rebuilds the state.
  */
 
@@ -27,19 +27,22 @@ import { findJournals, type StoredJournal } from '../journal/stored.ts'
 import { metaIdentity, metaName } from '../member/meta-directory.ts'
 import { orDamage } from '../metadata/repair-state.ts'
 import { describeDifferences, type Differences, mayReplace } from './compare.ts'
+import { CheckObstacles } from './obstacles.ts'
 import { compareWithPeer } from './peers.ts'
 import { isReached, judgeByPeers, mayStop, planCheck } from './plan.ts'
 import { changed, type CheckRecord, outvoted, readCheck, wasOutvoted, writeCheck } from './record.ts'
 import { piecesOf } from './replay.ts'
 import { checkStoreName, ScratchState } from './scratch-state.ts'
 
-/** A wrong state is reported this often, so that the task counts as failing. */
+/** A wrong state or an obstacle is reported this often, so that the task counts as failing. */
 const reportMs = 10_000
 const stopPollMs = 2000
 const busyPollMs = 10_000
 const advice = 'See docs/operating/metadata.md, Wrong records'
+const obstacleAdvice = 'See docs/operating/backup.md, The check of each backup'
+const restFactor = 10
 const retry = { firstMs: 1000, maxMs: 3_600_000 }
-const noSpaceMsDefault = 600_000
+const quietMsDefault = 600_000
 /** The other member waits 30 s for its reader. */
 const journalWait = { ms: 500, count: 40 }
 /** A rebuild from a larger backup takes many minutes. If the cluster needs this member, that waits for the next start. */
@@ -55,8 +58,8 @@ export interface CheckOptions {
   readonly restartMember: () => Promise<void>
   /** Shared with the rehearsal of an export, so that the machine loads one copy of the metadata at a time. */
   readonly scratchTurn?: Mutex | undefined
-  /** A shorter lack of space, as during a compaction, is not reported. */
-  readonly noSpaceMs?: number
+  /** A shorter obstacle, such as a lack of space during a compaction, is not reported. */
+  readonly quietMs?: number
   /** The newest backup is damaged, or holds a state that has been replaced. */
   readonly onNeedsBackup: () => void
   /** An older backup may now be pruned. */
@@ -70,6 +73,8 @@ interface Outcome {
   readonly change: Partial<CheckRecord>
   /** What the restart of the meta node is to do. */
   readonly cure?: 'rebuild' | 'replace' | undefined
+  /** Why the check gave no verdict. */
+  readonly skipped?: string
 }
 
 export class StateChecker {
@@ -79,6 +84,9 @@ export class StateChecker {
   readonly #stores: NodeStores
   readonly #disks: readonly BackupDisk[]
   readonly #task: Task
+  readonly #quietMs: number
+  readonly #obstacles: CheckObstacles
+  #problem: string | undefined
   #standings: Standings | undefined
   #wake = new AbortController()
   #inUse: readonly StoredBackup[] = []
@@ -96,6 +104,8 @@ export class StateChecker {
     this.#stores = options.data.metaStores(metaName)
     this.#disks = options.disks.map((directory) => new BackupDisk({ ...env, signal }, directory))
     this.#task = taskOf(env, 'check the metadata')
+    this.#quietMs = options.quietMs ?? quietMsDefault
+    this.#obstacles = new CheckObstacles(env.clock, this.#quietMs)
   }
 
   /** The indexes of the backups that pruning must keep, and whether the state is known to be wrong. */
@@ -106,8 +116,10 @@ export class StateChecker {
     return { indexes, isWrong: Boolean(record?.problem) }
   }
 
-  /** Call it after each round of backups. */
-  offer(standings: Standings): void {
+  /** Call it after each round of backups. An old cluster version has no journal, and so no check is expected. */
+  offer(standings: Standings, hasJournal: boolean): void {
+    const [newest] = standings.backups
+    if (hasJournal && newest !== undefined) this.#obstacles.sawBackup(newest.name)
     this.#standings = standings
     this.wake()
   }
@@ -120,42 +132,51 @@ export class StateChecker {
   async run(): Promise<void> {
     const { clock, entropy, log } = this.#env
     const backoff = new Backoff(retry)
-    const { noSpaceMs = noSpaceMsDefault } = this.#options
     let dueMs = 0
-    let noSpace: { readonly sinceMs: number; readonly message: string } | undefined
     this.#signal.addEventListener('abort', () => this.wake(), { once: true })
+    // A timer reports, because a step may hang.
+    const watch = (): void => {
+      timer = clock.after(reportMs, watch)
+      this.#reportTrouble()
+    }
+    let timer = clock.after(reportMs, watch)
     await this.#removeLeftover().catch(() => undefined)
     while (!this.#signal.aborted) {
       this.#wake = new AbortController()
-      let waitMs = Math.max(0, dueMs - clock.monotonicMs())
+      const startedMs = clock.monotonicMs()
+      let waitMs = Math.max(0, dueMs - startedMs)
       try {
         if (waitMs === 0) {
           waitMs = await this.#step()
-          noSpace = undefined
+          this.#obstacles.stepped(undefined)
         }
         if (waitMs === retry.maxMs) backoff.reset()
       } catch (error) {
         const { code, message } = asStoreError(error, 'check the metadata')
         if (!this.#signal.aborted)
           log[code === 'NO_SPACE' ? 'warn' : 'info']('metadata check put off', { reason: message })
-        if (code === 'NO_SPACE') noSpace = { sinceMs: noSpace?.sinceMs ?? clock.monotonicMs(), message }
-        waitMs = backoff.next(entropy.unit())
-        // The report must end soon after space was freed.
-        if (code === 'NO_SPACE') waitMs = Math.min(waitMs, noSpaceMs / 2)
+        this.#obstacles.stepped(message)
+        // The report must end soon after its cause, but long attempts must not keep the machine busy.
+        const longestMs = Math.max(this.#quietMs / 2, restFactor * (clock.monotonicMs() - startedMs))
+        waitMs = Math.min(backoff.next(entropy.unit()), longestMs)
         dueMs = clock.monotonicMs() + waitMs
       }
-      const problem = (await this.#record().catch(() => undefined))?.problem
-      if (problem) this.#task.failed(new StoreError('CORRUPT', `${problem}. ${advice}`))
-      else if (noSpace !== undefined && clock.monotonicMs() - noSpace.sinceMs >= noSpaceMs)
-        // With the code NO_SPACE, the task would count as waiting for a cause that has its own finding.
-        this.#task.failed(new Error(noSpace.message))
-      else this.#task.succeeded()
+      this.#problem = (await this.#record().catch(() => undefined))?.problem
+      if (!this.#reportTrouble()) this.#task.succeeded()
       if (this.#signal.aborted) break
-      await sleep(clock, problem || noSpace ? Math.min(waitMs, reportMs) : waitMs, this.#wake.signal).catch(
-        () => undefined,
-      )
+      await sleep(clock, this.#problem ? Math.min(waitMs, reportMs) : waitMs, this.#wake.signal).catch(() => undefined)
     }
+    timer.cancel()
     this.#task.close()
+  }
+
+  /** False if there is none. */
+  #reportTrouble(): boolean {
+    const obstacle = this.#obstacles.lasting()
+    if (this.#problem) this.#task.failed(new StoreError('CORRUPT', `${this.#problem}. ${advice}`))
+    // With a code such as NO_SPACE, the task would count as waiting for a cause that has its own finding.
+    else if (obstacle !== undefined) this.#task.failed(new Error(`${obstacle}. ${obstacleAdvice}`))
+    return Boolean(this.#problem) || obstacle !== undefined
   }
 
   async #removeLeftover(): Promise<void> {
@@ -177,7 +198,8 @@ export class StateChecker {
   /** Resolves to the time until the next step. */
   async #step(): Promise<number> {
     const record = await this.#record()
-    if (record === undefined || this.#standings === undefined) return retry.maxMs
+    if (record === undefined) return this.#idle("the meta directory is not this member's")
+    if (this.#standings === undefined) return retry.maxMs
     if (this.#restart !== undefined) return this.#cure(record, this.#restart)
     const stored = contained(this.#standings.backups)
     for (const file of this.#damaged) if (!stored.some((one) => one.file === file)) this.#damaged.delete(file)
@@ -189,16 +211,22 @@ export class StateChecker {
       this.#options.onNeedsBackup()
     }
     const planned = planCheck(record, backups, journalsIn(this.#standings))
-    if (planned.base === undefined || planned.target === undefined) return retry.maxMs
+    if (planned.base === undefined) return this.#idle('no journal continues an intact backup of this member')
+    if (planned.target === undefined) return this.#idle('they are damaged, or came from another member')
     const journals = await this.#journals()
     if (!isReached(planned.target, journals)) throw new StoreError('UNAVAILABLE', 'the journal is behind the backup')
     const { base, target } = planned
     const { scratchTurn } = this.#options
     // The backups may be pruned during a wait, so the check is planned again.
-    if (scratchTurn?.isLocked === true) return busyPollMs
+    if (scratchTurn?.isLocked === true) return this.#idle('the rehearsal of an export has not ended', busyPollMs)
     const check = (): Promise<void> => this.#checkAndRecord(record, base, target, journals)
     await (scratchTurn === undefined ? check() : scratchTurn.run(check))
     return 0
+  }
+
+  #idle(cause: string, waitMs: number = retry.maxMs): number {
+    this.#obstacles.idle(cause)
+    return waitMs
   }
 
   async #checkAndRecord(
@@ -208,13 +236,16 @@ export class StateChecker {
     journals: readonly StoredJournal[],
   ): Promise<void> {
     const { clock, log } = this.#env
-    const options = { clock, stores: this.#stores, signal: this.#signal, onProgress: () => this.#task.progressed() }
+    const onProgress = (): void => this.#obstacles.progressed()
+    const options = { clock, stores: this.#stores, signal: this.#signal, onProgress }
+    onProgress()
     this.#inUse = [base, target]
-    const { change, cure } = await ScratchState.with(options, this.#own(base), (state) =>
+    const { change, cure, skipped } = await ScratchState.with(options, this.#own(base), (state) =>
       this.#check(state, record, { base, target, journals }),
     )
       .catch((error: unknown) => this.#afterFailure(error, record, base, target))
       .finally(() => (this.#inUse = []))
+    this.#obstacles.ended(skipped)
     // A start of the meta node may have replaced the state meanwhile.
     if (JSON.stringify(await this.#record()) !== JSON.stringify(record)) return
     await writeCheck(this.#stores.files, changed(record, change))
@@ -240,14 +271,14 @@ export class StateChecker {
     this.#env.log.warn('metadata backup not checked', { file: target.file, reason: message })
     const isDamaged = async (backup: StoredBackup): Promise<boolean> =>
       typeof (await orDamage(this.#own(backup).disk.verify(backup))) === 'string'
-    if (await isDamaged(target)) return { change: { wrongIndex: target.index } }
+    if (await isDamaged(target)) return { change: { wrongIndex: target.index }, skipped: message }
     const hasOtherCopy = this.#standings?.backups.some(
       ({ name, file }) => name === base.name && file !== base.file && !this.#damaged.has(file),
     )
     if (hasOtherCopy !== true || !(await isDamaged(base)))
-      return { change: { goodIndex: base.index + 1, isCompared: false } }
+      return { change: { goodIndex: base.index + 1, isCompared: false }, skipped: message }
     this.#damaged.add(base.file)
-    return { change: {} }
+    return { change: {}, skipped: message }
   }
 
   async #check(
@@ -309,10 +340,13 @@ export class StateChecker {
         const { admin } = this.#options
         found.push(await compareWithPeer({ admin, peer, state, sumInto, signal, advance }))
       }
+      this.#obstacles.compared(undefined)
       return found
     } catch (error) {
       if (signal.aborted) throw error
-      this.#env.log.info('metadata not compared', { reason: asStoreError(error, 'compare the members').message })
+      const reason = asStoreError(error, 'compare the members').message
+      this.#env.log.info('metadata not compared', { reason })
+      this.#obstacles.compared(reason)
       return undefined
     }
   }

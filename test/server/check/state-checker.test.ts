@@ -4,6 +4,8 @@ import assert from 'node:assert/strict'
 import { decode, encode } from '../../../src/base/schema.ts'
 import { keys } from '../../../src/core/meta/schema/keys.ts'
 import { bucketRecord } from '../../../src/core/meta/schema/records.ts'
+import { StoreError } from '../../../src/model/errors.ts'
+import { checkStoreName } from '../../../src/server/check/scratch-state.ts'
 import { bucket } from '../../support/stripes.ts'
 import { flip, type JournalMachine } from '../journal/kit.ts'
 import { intervalMs, isWrong, makeWrong, onCheckedMachine, statesAside } from './kit.ts'
@@ -24,6 +26,8 @@ async function restartWith(machine: JournalMachine, change: () => void): Promise
   change()
   await machine.start()
 }
+
+const taskOf = (machine: JournalMachine) => machine.tasks.list().find(({ name }) => name === 'check the metadata')!
 
 function assertNoAlarm(machine: JournalMachine): void {
   assert.deepEqual([machine.said, machine.logged.includes('the metadata is wrong')], [[], false])
@@ -130,6 +134,37 @@ describe('the check of a state', () => {
     }),
   )
 
+  for (const code of ['IO', 'UNAVAILABLE', 'CORRUPT', 'a hang'] as const) {
+    it(
+      `state check rule 6: reports that it cannot run after ${code}, but not for a short time`,
+      onCheckedMachine(async (machine, cluster) => {
+        let isBroken = false
+        const meta = machine.data.at('meta')
+        const portOf = meta.kvPort.bind(meta)
+        meta.kvPort = (host) => {
+          const kv = portOf(host)
+          const open: typeof kv.open = async (name, ...rest) => {
+            if (name !== checkStoreName || !isBroken) return kv.open(name, ...rest)
+            if (code !== 'a hang') throw new StoreError(code, 'the store does not open')
+            await cluster.until('the hang ends', () => !isBroken, 600_000)
+            return kv.open(name, ...rest)
+          }
+          return { ...kv, open }
+        }
+        await restartWith(machine, () => undefined)
+        await work(machine, 2)
+        isBroken = true
+        await cluster.sleep(25_000)
+        assert.equal(taskOf(machine).failures, 0)
+        await cluster.until('the report', () => taskOf(machine).state === 'failing', 120_000)
+        assert.match(taskOf(machine).error, code === 'a hang' ? /no progress/ : /the store does not open/)
+        isBroken = false
+        await cluster.until('its end', () => taskOf(machine).state !== 'failing', 30_000)
+        assertNoAlarm(machine)
+      }),
+    )
+  }
+
   for (const suffix of ['.hfb', '.hfj']) {
     it(
       `raises no alarm if its ${suffix} files are damaged, and goes on with later ones`,
@@ -143,6 +178,7 @@ describe('the check of a state', () => {
         await work(machine, 5)
         assert.ok(checks(machine) > before)
         assertNoAlarm(machine)
+        assert.equal(taskOf(machine).failures, 0)
       }),
     )
   }

@@ -71,7 +71,7 @@ export class JournalMachine {
     const member = { net, address: this.meta.address, clusterId }
     const places = { data: this.data.port(this.#env.entropy), disks: this.disks.map((disk) => disk.diskPort()) }
     const restartMember = (): Promise<void> => this.#restartMember()
-    const check = this.isChecked ? { memberId: this.meta.host.id, restartMember, noSpaceMs: 30_000 } : undefined
+    const check = this.isChecked ? { memberId: this.meta.host.id, restartMember, quietMs: 30_000 } : undefined
     this.#stop = new AbortController()
     await new Promise<void>((onReady) => {
       const options = { store, machine: 'one', member, intervalMs: this.intervalMs, onReady, ...places }

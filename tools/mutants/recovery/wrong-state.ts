@@ -40,6 +40,10 @@ export const wrongState: readonly Mutant[] = [
     'if (end.index > reached())',
     'if (false)',
   ]),
+  mutant('state check rule 6: only a lack of space is reported', 'server/check/state-checker.js', checker, [
+    'stepped(message)',
+    "stepped(code === 'NO_SPACE' ? message : undefined)",
+  ]),
   mutant('state check rule 3: only the digests are compared', 'server/check/state-checker.js', checker, [
     'differences.count > 0',
     'differences.hasOtherWrites',

@@ -155,7 +155,8 @@ export class RescueTurns {
   #facts(): RescueFacts {
     const [context, record] = [this.#context, this.#record]
     return {
-      ageMs: record === undefined ? 0 : ageOf(context, record.since),
+      // The first poll makes the record, and that poll may never come.
+      ageMs: record === undefined ? context.nowMs() - this.#beganMs : ageOf(context, record.since),
       provenAgeMs: record?.proven && ageOf(context, record.proven.date),
       runs: this.#runs().map((run) => ({ ...run, ageMs: ageOf(context, run.date) })),
     }

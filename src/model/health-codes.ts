@@ -175,7 +175,7 @@ export const healthCodes = {
   },
   DRIVE_SHARED: {
     meaning:
-      'Several disks are partitions or logical volumes of one drive, whose failure destroys every copy on them. This is a notice: it does not change the verdict.',
+      'Several disks are partitions, logical volumes, subvolumes or loop files of one drive, whose failure destroys every copy on them. This is a notice: it does not change the verdict.',
     check: '`holdfast disk ls` shows the serial number of each drive, and `lsblk` its partitions.',
     act: 'Add disks on drives of their own, then remove all but one of those that share a drive.',
     verify: 'The notice clears.',

@@ -1,5 +1,7 @@
 /** What the jobs of the archiver need from its process. */
 
+import type { ArchiveLocation } from '../../model/archive/location.ts'
+import type { ArchivePlace } from '../../model/archive/place.ts'
 import type { ArchiveAccess } from '../../model/archive/spec.ts'
 import type { RehearsalReport } from '../../model/archive/state.ts'
 import type { Job } from '../../model/replication/jobs.ts'
@@ -30,6 +32,13 @@ export interface RehearsalRequest {
 /** A rejection counts as a failed rehearsal, with its message as the cause. */
 export type Rehearse = (request: RehearsalRequest) => Promise<RehearsalReport>
 
+/** Undefined if the directory is absent. What it opens is closed when the signal aborts. */
+export type Locate = (
+  place: ArchivePlace,
+  cluster: { readonly addresses: readonly string[]; readonly diskPaths: readonly string[] },
+  signal: AbortSignal,
+) => Promise<ArchiveLocation | undefined>
+
 export interface ArchiverPorts {
   readonly env: ArchiveEnv
   /** Read for each task, because a rotation changes them. */
@@ -38,6 +47,8 @@ export interface ArchiverPorts {
   openFiles(access: ArchiveAccess, signal: AbortSignal): ArchiveFiles
   /** Without it, the archives in directories are left to other archivers. */
   readonly directories?: Directories | undefined
+  /** Without it, the status does not say whether an archive shares a drive with the cluster. */
+  readonly locate?: Locate | undefined
   /** A folder of its own for each job and use. It is removed after the job. */
   scratch(job: Pick<Job, 'number'>, use: 'cache' | 'work'): Scratch
   /** How long pruning keeps an unused file. Default a day. */

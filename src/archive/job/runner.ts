@@ -4,6 +4,7 @@ import { isPostdated } from '../../core/meta/time/hold.ts'
 import { damagedPointsOf } from '../../core/archive/damage.ts'
 import { folders, isDataFile } from '../../core/archive/names.ts'
 import { isDiscarding } from '../../core/archive/schedule.ts'
+import { scrubRate } from '../../core/archive/scrub-pace.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import {
   type ArchiveAccess,
@@ -27,7 +28,9 @@ import { makePoint } from '../run/make-point.ts'
 import { findDamage } from '../store/damaged-points.ts'
 import { wrongKey } from '../store/keys.ts'
 import { openArchive } from '../store/open.ts'
+import { verifyNext } from '../store/verify-next.ts'
 import type { Archive, ListedPoint, PointList } from '../types.ts'
+import { updateLocation } from './location.ts'
 import { describePoint, readNotes, replaceNotes, saveNotes } from './notes.ts'
 import type { ArchiverPorts } from './ports.ts'
 import { absenceOfJob } from './presence.ts'
@@ -203,6 +206,32 @@ class ArchiveTasks implements TaskBodies {
     throw new StoreError('CONDITION_FAILED', `the rehearsal ${what}: ${rehearsal.cause}`)
   }
 
+  async scrub(context: TaskContext): Promise<void> {
+    const { state, update, onProgress, signal } = context
+    const now = async (): Promise<number> => (await this.#run.store.admin.clockStatus({ signal })).timeMs
+    const [before, nowMs] = [state().scrub, await now()]
+    const isOpen = before !== undefined && before.endedMs === undefined
+    const startedMs = isOpen && !isPostdated(before.startedMs, nowMs) ? before.startedMs : nowMs
+    const cursor = isOpen ? before.cursor : ''
+    const onCursor = (name: string): void => update({ scrub: { startedMs, cursor: name } })
+    onCursor(cursor)
+    const { env } = this.#ports
+    // Not `#using`, which would report a file that pruning has just removed.
+    const files = this.#ports.openFiles(this.#access, signal)
+    const archive = openArchive(env, { files, masterKeys: await this.#ports.masterKeys() })
+    await this.#checkOwner(archive, context)
+    let isDamaged = false
+    const request = { archive, cursor, onCursor, rate: scrubRate(this.#spec, state()), onProgress, signal }
+    const hasEnded = await verifyNext(env.clock, request, (name) => {
+      isDamaged = true
+      return this.#noteDamage(context, [name])
+    })
+    if (isDamaged) await this.#markPoints(archive, context)
+    if (!hasEnded) return
+    const ended = { startedMs, endedMs: await now() }
+    update({ scrub: { ...ended, cursor: '' }, scrubbed: ended })
+  }
+
   async refill(context: TaskContext): Promise<void> {
     const { restoredPoint } = this.#spec
     const refill = (archive: Archive): Promise<unknown> =>
@@ -307,6 +336,7 @@ class ArchiveTasks implements TaskBodies {
     const run = this.#run
     const list = await archive.points()
     await this.#checkOwner(archive, context)
+    if (!this.#spec.readOnly) await updateLocation(this.#ports, run.store, this.#spec.place, context)
     const points = restorable(list).map(describePoint)
     const { timeMs } = await run.store.admin.clockStatus({ signal })
     const stored = new Set([...points, ...list.unreadable.filter(({ keyCheck }) => keyCheck)].map(({ id }) => id))

@@ -27,7 +27,7 @@ export interface TaskContext {
 export type TaskBodies = Readonly<Record<ArchiveTask, (context: TaskContext) => Promise<void>>>
 
 /** The queues run at the same time, so a point that takes days delays no refill. Pruning must not run beside a point. */
-const queues: readonly (readonly ArchiveTask[])[] = [['list', 'point', 'prune'], ['rehearsal'], ['refill']]
+const queues: readonly (readonly ArchiveTask[])[] = [['list', 'point', 'prune'], ['rehearsal'], ['refill'], ['scrub']]
 /** Bounds how long a jump of cluster time, or a long poll to a former leader, goes unnoticed. */
 const lookMs = 30_000
 const progressMs = 2000

@@ -1,6 +1,7 @@
 /** The bodies of the `archive` commands. */
 
 import { readAwsKey } from '../../config/credentials/aws-key.ts'
+import { scrubPassMs } from '../../model/archive/traffic.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { AffectedObject, ArchiveRunOptions, ArchiveStatus } from '../../replication/archive/admin/types.ts'
 import { environmentOf, ExitWith, type Run } from '../context.ts'
@@ -9,7 +10,7 @@ import { pemText } from '../replication/remote.ts'
 import { showWork, WorkReporter } from '../tasks/work.ts'
 import { readArchiveAccess } from './access.ts'
 import { archivesOf, type NameFlag, optionsOf } from './client.ts'
-import { archiveRows, noArchive, showPercent, showSpan } from './facts.ts'
+import { archiveRows, noArchive, showPercent, showPeriod, showSpan } from './facts.ts'
 import { parseSettings, type SettingFlags, showSettings, showTraffic } from './settings.ts'
 import type { StoreFlags } from './store-flags.ts'
 
@@ -67,6 +68,9 @@ export async function add(
     'The first point starts now. "holdfast archive status" shows the progress.',
     ...(archive.directory
       ? [
+          archive.settings.rehearsalBytes === 0
+            ? `All its files are read back once in ${showPeriod(scrubPassMs)}, if its disk and --rate allow that.`
+            : showTraffic(archive.settings, cluster?.bytes),
           'A restore needs this directory and the master key. Keep the key outside the cluster, and apart from the archive.',
         ]
       : [

@@ -21,7 +21,7 @@ function withSettings(command: Command): Command {
       .option('--rate <size>', 'most bytes to send each second (default: none)')
       .option(
         '--rehearsal-traffic <size>',
-        'most data that rehearsals download in 30 days, or unlimited (default: 64GiB)',
+        'most data that rehearsals download in 30 days, or unlimited (default: 64GiB; a directory is read whole)',
       )
       .option(
         '--exclude <bucket,...>',

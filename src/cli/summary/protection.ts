@@ -1,11 +1,13 @@
 /** What protects against each kind of loss, and when that was last proven. The console shows it too. */
 
+import { sharedFateOf } from '../../model/archive/location.ts'
 import type { ArchiveStatus } from '../../model/archive/status.ts'
 import { showForecast } from '../../model/disks/space.ts'
 import type { HealthCodeName } from '../../model/health-codes.ts'
 import { showAge } from '../../model/tasks/tasks.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { DrillStatus } from '../../sdk/drills/types.ts'
+import { showLocation, showPeriod } from '../archive/facts.ts'
 import { plural, showBytes } from '../format.ts'
 
 export interface Protection {
@@ -28,6 +30,7 @@ type Answer = Omit<Protection, 'loss'>
 /** The lines about protection say the same as these notices. */
 export const noticesOfProtection: readonly string[] = [
   'ARCHIVE_MISSING',
+  'ARCHIVE_NOT_SEPARATE',
   'MACHINES_FEW',
   'META_ONE_MACHINE',
   'REPLICAS_LIMITED',
@@ -38,6 +41,9 @@ const machinesMin = 3
 const failuresMin = 3
 /** Nobody notices and reverts a mistake in less time. */
 const usefulReachMs = 3_600_000
+/** A longer time to read an archive whole is stated, because its rehearsal then proves little. */
+const fullReadMsMax = 90 * 86_400_000
+const addArchive = '"holdfast archive add --name NAME --to URL"'
 const unknown: Answer = { state: 'unknown', text: 'the leader is too old to say' }
 const beingChecked: Answer = { state: 'unknown', text: 'the leader is still checking the copies' }
 const notNow: Answer = { state: 'no', text: 'not until the failure above is repaired' }
@@ -109,6 +115,14 @@ function againstDisk(facts: ProtectionFacts): Answer {
   if (tolerance.data.disks === 0 && isUnchecked(status)) return beingChecked
   if (tolerance.data.disks > 0 && has(status, 'FILESYSTEM_SHARED'))
     return onSharedFilesystems(facts, tolerance.machines)
+  // Their directories may be on one drive, which the leader does not know.
+  if (tolerance.disks > 0 && tolerance.metadata.machines === 0) {
+    const dataDisks = `${plural(tolerance.data.disks, 'data disk')} may fail`
+    return {
+      state: 'partly',
+      text: `${dataDisks}, but meta nodes of one machine may share a drive; ${showScrubbed(facts)}`,
+    }
+  }
   if (tolerance.disks > 0)
     return { state: 'yes', text: `any ${plural(tolerance.disks, 'disk')} may fail; ${showScrubbed(facts)}` }
   if (tolerance.data.disks > 0) {
@@ -196,34 +210,43 @@ function faultOf(archive: ArchiveStatus): string | undefined {
   if (failures.some(({ count }) => count >= failuresMin)) return 'FAILING'
   if (partial !== null) return 'later point PARTIAL'
   if (rehearsalOverdue) return 'rehearsal OVERDUE'
+  if (archive.fullRead?.scrub?.late) return 'scrub LATE'
   return settings.excluded.length > 0 ? `without ${plural(settings.excluded.length, 'bucket')}` : undefined
 }
 
 function byArchive(archive: ArchiveStatus, status: ClusterStatus): Answer {
-  const { name, target, point, proven, directory } = archive
+  const { name, target, point, proven, directory, fullRead } = archive
   const details = '"holdfast archive status"'
+  const fate = sharedFateOf(archive.location)
+  if (fate !== undefined) return { state: 'no', text: `archive ${name} ${fate}: ${addArchive}` }
   if (point === null) return { state: 'no', text: `archive ${name} has no complete point yet: ${details}` }
-  const what = `archived ${ago(point.ageMs)}${directory ? `, if ${target} is off site` : ''}`
-  const fault = faultOf(archive)
-  if (fault !== undefined) return { state: 'partly', text: `${what}, ${fault}: ${details}` }
+  const [fault, doubt] = [faultOf(archive), showLocation(archive)]
+  const where = doubt === undefined ? directory && `, if ${target} is off site` : `, but ${target} ${doubt}`
+  const what = `archived ${ago(point.ageMs)}${where ?? ''}`
+  const answer = (state: Answer['state'], text: string): Answer => ({ state: doubt ? 'unknown' : state, text })
+  if (fault !== undefined) return answer('partly', `${what}, ${fault}: ${details}`)
   if (has(status, 'MASTER_KEY_NOT_EXPORTED', 'ARCHIVE_KEY_NOT_EXPORTED'))
-    return { state: 'partly', text: `${what}; a restore needs the key: "holdfast master-key export"` }
+    return answer('partly', `${what}; a restore needs the key: "holdfast master-key export"`)
+  const everyMs = fullRead?.everyMs ?? 0
+  const slow = everyMs > fullReadMsMax ? `read whole only once in ${showPeriod(everyMs)}; ` : ''
   const proof = proven ? `restore rehearsed ${ago(proven.ageMs)}` : 'not proven: "holdfast archive rehearse"'
-  return { state: 'yes', text: `${what}; ${proof}` }
+  return answer('yes', `${what}; ${slow}${proof}`)
 }
 
 function againstSite({ status }: ProtectionFacts): Answer {
-  const order = ['yes', 'partly', 'no']
+  const order = ['yes', 'partly', 'unknown', 'no']
   const [best] = (status.archives ?? [])
     .filter(({ readOnly }) => !readOnly)
     .map((archive) => byArchive(archive, status))
     .sort((a, b) => order.indexOf(a.state) - order.indexOf(b.state))
+  const rules = status.replication.filter(({ kind }) => kind === 'replication')
+  const buckets = new Set([...rules, ...status.pairedBuckets].map(({ bucket }) => bucket)).size
+  if (best?.state === 'no' && buckets > 0)
+    return { state: 'partly', text: `replication covers ${plural(buckets, 'bucket')}; ${best.text}` }
   if (best !== undefined) return best
   if (has(status, 'TAKEOVER_PENDING'))
     return { state: 'no', text: 'no new point is made until the takeover: "holdfast help takeover"' }
   const command = '"holdfast archive add --to URL"'
-  const rules = status.replication.filter(({ kind }) => kind === 'replication')
-  const buckets = new Set([...rules, ...status.pairedBuckets].map(({ bucket }) => bucket)).size
   return buckets === 0
     ? { state: 'no', text: `there is no copy elsewhere: ${command}` }
     : { state: 'partly', text: `replication covers ${plural(buckets, 'bucket')}; for everything: ${command}` }

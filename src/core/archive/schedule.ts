@@ -4,6 +4,7 @@ import type { ArchiveSpec, ArchiveTask } from '../../model/archive/spec.ts'
 import type { ArchiveState, TaskRun } from '../../model/archive/state.ts'
 import { rehearsalEveryMs } from '../../model/archive/traffic.ts'
 import { isPostdated } from '../meta/time/hold.ts'
+import { isScrubbed, scrubDueAfterMs } from './scrub-pace.ts'
 
 const minuteMs = 60_000
 const hourMs = 60 * minuteMs
@@ -44,7 +45,7 @@ export function rehearsalRetryMs(failures: number): number {
 /** The first retries are quick, because an election can fail a task. */
 function retryMs(task: ArchiveTask, failures: number, intervalMs: number): number {
   if (task === 'rehearsal') return rehearsalRetryMs(failures)
-  const longestMs = task === 'point' ? intervalMs / 4 : task === 'prune' ? hourMs : 5 * minuteMs
+  const longestMs = task === 'point' ? intervalMs / 4 : task === 'prune' || task === 'scrub' ? hourMs : 5 * minuteMs
   return Math.min(longestMs, 2000 * 4 ** (failures - 1))
 }
 
@@ -76,6 +77,8 @@ function waitOf(
       return [last?.endedMs ?? state.firstPointMs, state.runs?.point?.failure ? hourMs : dayMs]
     case 'rehearsal':
       return last ? [last.startedMs, rehearsalEveryMs] : [state.firstPointMs, Math.min(firstRehearsalMs, intervalMs)]
+    case 'scrub':
+      return state.scrub ? [state.scrub.startedMs, scrubDueAfterMs(state.scrub)] : [state.firstPointMs, hourMs]
     default:
       return [last?.endedMs, refillEveryMs]
   }
@@ -84,6 +87,7 @@ function waitOf(
 /** 0 or less: the task is due. Infinite: only a change makes it due. */
 export function dueInMs(task: ArchiveTask, spec: ArchiveSpec, state: ArchiveState, nowMs: number): number {
   if (spec.readOnly && (task === 'point' || task === 'prune')) return Infinity
+  if (task === 'scrub' && (!isScrubbed(spec, state) || state.newest === undefined || state.hasReturned)) return Infinity
   const discards = isDiscarding(spec, state)
   if (discards && task === 'point') return Infinity
   if (isRequested(task, spec, state)) return 0

@@ -16,6 +16,7 @@ import type { Job } from '../../model/replication/jobs.ts'
 import { isPostdated } from '../meta/time/hold.ts'
 import { withDamage } from './damage.ts'
 import { dueInMs, intervalOf, rehearsalGraceMs } from './schedule.ts'
+import { fullReadOf, isScrubbed } from './scrub-pace.ts'
 
 type JudgedJob = Omit<Job, 'kind' | 'number' | 'bucket' | 'revision'>
 
@@ -82,13 +83,15 @@ function directoryOf(job: JudgedJob, spec: ArchiveSpec, nowMs: number, use: Arch
 
 function judge(
   job: JudgedJob,
-  spec: Omit<ArchiveSpec, 'place' | 'requests'>,
+  spec: Omit<ArchiveSpec, 'place' | 'requests'> & Partial<Pick<ArchiveSpec, 'place'>>,
   nowMs: number,
   obstacle: string,
   directory?: DirectoryStatus,
 ): ArchiveStatus {
   const state = archiveStateOf(job)
-  const { keep, lockMs, rate, excluded, readOnly, rehearsalBytes = rehearsalBytesDefault, awayMs = 0 } = spec
+  const { keep, lockMs, rate, excluded, readOnly, awayMs = 0 } = spec
+  const { rehearsalBytes = isScrubbed(spec, state) ? 0 : rehearsalBytesDefault } = spec
+  const fullRead = fullReadOf(spec, state, nowMs)
   const everyMs = intervalOf(spec, state)
   const lateMs = Math.max(awayMs, everyMs + Math.max(everyMs, pointGraceMsMin))
   const isWatched = !readOnly && !job.paused
@@ -109,6 +112,8 @@ function judge(
     name: job.name,
     target: job.target,
     ...(directory && { directory }),
+    ...(state.location && { location: state.location }),
+    ...(fullRead && { fullRead }),
     readOnly,
     state: job.paused ? 'paused' : job.holder === undefined ? 'waiting' : 'active',
     settings: { everyMs, keep, lockMs, rate, excluded, rehearsalBytes, ...(awayMs > 0 && { awayMs }) },

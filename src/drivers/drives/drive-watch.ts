@@ -8,7 +8,7 @@ import { judgeSmart } from '../../model/drives/smart.ts'
 import type { Env } from '../../ports/env.ts'
 import { taskOf } from '../../ports/tasks.ts'
 import { driveId, machineId } from '../system/machine-id.ts'
-import { type Drive, drivesOf } from './block-devices.ts'
+import { type Backing, backingOf, type Drive, failureDomainsOf } from './block-devices.ts'
 
 const resultsFolder = 'run/holdfast-smart-drives'
 const readEveryMs = 5000
@@ -51,7 +51,7 @@ export async function reportDrives(root: string, drives: readonly Drive[]): Prom
 
 interface Watched {
   /** Looked up once, because the path leads to another drive after an unmount. */
-  readonly drives: Promise<Drive[]>
+  readonly backing: Promise<Backing>
   report?: DriveReport
   dueMs: number
 }
@@ -66,15 +66,15 @@ export function watchDrives(
   const refresh = async (disk: Watched): Promise<void> => {
     disk.dueMs = Number.POSITIVE_INFINITY
     try {
-      const drives = await disk.drives
-      const names = drives.map(({ name }) => name)
-      disk.report = { ...(await reportDrives(root, drives)), driveId: driveId(machine, names) }
+      const backing = await disk.backing
+      const id = driveId(machine, failureDomainsOf(backing))
+      disk.report = { ...(await reportDrives(root, backing.drives)), driveId: id }
     } finally {
       disk.dueMs = env.clock.monotonicMs() + readEveryMs
     }
   }
   return ({ id, path }) => {
-    const disk = disks.get(id) ?? { drives: drivesOf(root, path), dueMs: 0 }
+    const disk = disks.get(id) ?? { backing: backingOf(root, path), dueMs: 0 }
     disks.set(id, disk)
     if (disk.dueMs <= env.clock.monotonicMs()) {
       const task = taskOf(env, 'read SMART results', { instance: path, coveredBy: ['DISK_FAILED'] })

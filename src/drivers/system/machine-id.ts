@@ -29,9 +29,12 @@ export function filesystemId(machine: string, device: bigint): string {
   return digest(`${machine} ${device}`)
 }
 
-/** `names`: the kernel's names of the drives under a filesystem. Empty if there is none. */
+/** `names`: the kernel's names of the drives under a filesystem. Their ids are joined with `+`. Empty if there is none. */
 export function driveId(machine: string, names: readonly string[]): string {
-  return names.length === 0 ? '' : digest(`${machine} drives ${names.toSorted().join(' ')}`)
+  return names
+    .map((name) => digest(`${machine} drives ${name}`))
+    .sort()
+    .join('+')
 }
 
 /** The host name as a machine name. The kernel accepts any bytes in it. */

@@ -13,6 +13,7 @@ import type { Env } from '../../ports/env.ts'
 import { directoryTestRunner } from '../../replication/archive/directory/test-runner.ts'
 import type { JobRunners } from '../../replication/jobs/supervisor.ts'
 import { directories, openFiles } from './files.ts'
+import { locateArchives } from './locate.ts'
 import { rehearsalsIn } from './rehearsal/launch.ts'
 import { jobFolder } from './scratch-folders.ts'
 
@@ -22,20 +23,19 @@ export function archiverRunners(
   masterKeys: () => Uint8Array[],
   dataPaths: readonly string[] = [],
 ): JobRunners {
+  const ownPaths = dataPaths.map((path) => resolve(path))
   const ports: ArchiverPorts = {
     env: { ...env, crypto: nodeCrypto, compressor: zlibCompressor },
     masterKeys: async () => masterKeys(),
     openFiles: (access, signal) => openFiles(access, signal, true),
     directories,
+    locate: locateArchives(directories, ownPaths),
     scratch: (job, use) => openScratch(join(directory, jobFolder(job), use)),
     pruneGraceMs: process.env[smallLimitsVariable] === 'on' ? 5000 : undefined,
   }
   return {
     archive: archiveRunner({ ...ports, rehearse: rehearsalsIn(ports.env, directory) }),
     'archive-get': whereArchiveIs(directories, getRunner(ports)),
-    'archive-test': directoryTestRunner(
-      { ...env, directories },
-      dataPaths.map((path) => resolve(path)),
-    ),
+    'archive-test': directoryTestRunner({ ...env, directories }, ownPaths),
   }
 }

@@ -97,6 +97,8 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   ARCHIVE_FAILING: after(30 * minute),
   ARCHIVE_PAUSED: after(hour),
   ARCHIVE_MISSING: reminder,
+  ARCHIVE_NOT_SEPARATE: reminder,
+  ARCHIVE_SCRUB_LATE: reminder,
   ARCHIVE_NEEDED: after(5 * minute),
   REHEARSAL_FAILED: after(minute),
   REHEARSAL_SKIPPED: after(10 * minute),

@@ -23,7 +23,7 @@ export const archiveCodes = {
   ARCHIVE_FAILING: {
     ...ofPoints,
     meaning:
-      'Making a point, listing, pruning or refilling has failed three times in a row, or no archiver sees the directory. The archiver keeps trying.',
+      'Making a point, listing, pruning, scrubbing or refilling has failed three times in a row, or no archiver sees the directory. The archiver keeps trying.',
     act: 'Make the store reachable, mount its directory, or give it more space. If it refuses the key, run `holdfast archive set --new-key`. If an unfinished point has filled the store, leave buckets out and run `holdfast archive prune --unfinished`. Do not delete files of the archive by hand: new points need old files. If a restored cluster has taken the archive over, stop the one of the two that you do not keep.',
   },
   ARCHIVE_POINTS_LOST: {
@@ -88,6 +88,22 @@ export const archiveCodes = {
     meaning: `The cluster has data, but no archive and no replication rule. Or it only reads the archive of another one, as after a restore. ${notice}`,
     check: '`holdfast archive status` lists the archives.',
     act: 'Run `holdfast archive add` with an empty directory on a USB disk or a NAS, or with a new bucket or prefix. After a restore, run `holdfast takeover --yes` instead if this cluster replaces the original. Keep the files of an old archive until the new one has passed a rehearsal.',
+  },
+  ARCHIVE_NOT_SEPARATE: {
+    ...common,
+    page: 'archive-directory.md#the-same-drive',
+    meaning: `Every archive is on a drive that also holds data of the cluster, or in memory. One failure would take both. ${notice}`,
+    check: '`holdfast archive status` names the directory of the cluster on that drive, and `lsblk` shows the layers.',
+    act: 'Run `holdfast archive add --name NAME` with an empty directory on a USB disk or a NAS, or with a bucket. Keep the old archive until the new one has passed a rehearsal.',
+    verify: 'The notice clears, and `holdfast status` counts the new archive once it has a point.',
+  },
+  ARCHIVE_SCRUB_LATE: {
+    ...common,
+    page: 'archive-rehearsal.md#a-directory-is-read-whole',
+    meaning: `An archive in a directory was not read whole within a month, plus the time of \`--away\`. Damage in its unread files is not known. ${notice}`,
+    check: '`holdfast archive status` shows how far the pass is, and why it fails.',
+    act: 'Keep the disk mounted until `holdfast archive status` says that it can be unmounted. If it is always mounted, check its speed and that of its link.',
+    verify: 'The notice clears when the pass has ended.',
   },
   ARCHIVE_NEEDED: {
     ...common,

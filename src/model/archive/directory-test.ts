@@ -3,6 +3,7 @@
 import type { ErrorCode } from '../errors.ts'
 import type { JobDefinition } from '../replication/check-jobs.ts'
 import type { Job } from '../replication/jobs.ts'
+import type { ArchiveLocation } from './location.ts'
 import type { DirectoryPlace } from './place.ts'
 import { parsedObject } from './spec.ts'
 
@@ -24,6 +25,8 @@ export interface TestedDirectory {
   readonly isForeign: boolean
   /** By the directory's clock. 0 without a point. */
   readonly newestPointMs: number
+  /** Absent after `read`, and from an older archiver. */
+  readonly location?: ArchiveLocation
 }
 
 export interface DirectoryRefusal {

@@ -20,13 +20,13 @@ export interface ArchiveSettings {
   readonly rate: number
   /** The buckets that are left out. */
   readonly excluded: readonly string[]
-  /** The most bytes of packs that rehearsals check in 30 days. 0: no limit. Default 64 GiB. */
+  /** The most bytes of packs that rehearsals check in 30 days. 0: no limit. Default: 64 GiB, and none for a directory. */
   readonly rehearsalBytes?: number
   /** For a directory: it may be absent until its newest point has this age. Absent or 0: it must stay mounted. */
   readonly awayMs?: number
 }
 
-export const archiveTasks = ['list', 'point', 'prune', 'rehearsal', 'refill'] as const
+export const archiveTasks = ['list', 'point', 'prune', 'rehearsal', 'refill', 'scrub'] as const
 export type ArchiveTask = (typeof archiveTasks)[number]
 
 /** An archive of the cluster from which this one was restored. */

@@ -3,6 +3,7 @@
 import type { ErrorCode } from '../errors.ts'
 import type { Job, NoteKind } from '../replication/jobs.ts'
 import type { WorkProgress } from '../tasks/progress.ts'
+import type { ArchiveLocation } from './location.ts'
 import type { PointSummary } from './points.ts'
 import { type ArchiveTask, parsedObject } from './spec.ts'
 
@@ -64,6 +65,15 @@ export interface TaskRun {
   readonly isUnanswered?: true | undefined
 }
 
+/** The reading of all files of a directory, in the order of their names. */
+export interface ScrubPass {
+  readonly startedMs: number
+  /** The last file that was read. Empty at the start. */
+  readonly cursor: string
+  /** Absent until the last file was read. */
+  readonly endedMs?: number | undefined
+}
+
 export interface ArchiveState {
   readonly runs?: Readonly<Partial<Record<ArchiveTask, TaskRun>>>
   readonly running?: Readonly<Partial<Record<ArchiveTask, WorkProgress | undefined>>>
@@ -94,6 +104,11 @@ export interface ArchiveState {
   readonly rehearsalCursor?: string
   /** When the last rehearsal began to read, even if it was interrupted. */
   readonly rehearsalStartMs?: number
+  readonly scrub?: ScrubPass
+  /** The last pass that has ended. */
+  readonly scrubbed?: { readonly startedMs: number; readonly endedMs: number }
+  /** As of the last listing or point. */
+  readonly location?: ArchiveLocation
   /** Why the last holder has given up the job: it no longer saw the directory. */
   readonly absence?: string | undefined
   /** A disk that may be away is back, and has not got its point yet. */

@@ -1,6 +1,7 @@
 /** The status of an archive. The leader computes it, so the ages grow while no archiver reports. */
 
 import type { WorkProgress } from '../tasks/progress.ts'
+import type { ArchiveLocation } from './location.ts'
 import type { ArchiveSettings, ArchiveTask } from './spec.ts'
 import type { ArchivePoint, Rehearsal } from './state.ts'
 
@@ -17,12 +18,30 @@ export interface DirectoryStatus {
   readonly cause: string
 }
 
+/** How often all data of an archive is read back. */
+export interface FullRead {
+  /** By calculation, for the size of the newest point. */
+  readonly everyMs: number
+  /** Only for a directory that is scrubbed. Otherwise the rehearsals read the data. */
+  readonly scrub?: {
+    /** Of the current pass, from 0 to 1. */
+    readonly share: number
+    /** The last whole pass: the time since its end, and its length. */
+    readonly last: { readonly ageMs: number; readonly tookMs: number } | null
+    readonly late: boolean
+  }
+}
+
 export interface ArchiveStatus {
   readonly name: string
   /** URL/BUCKET[/PREFIX], or the path of a directory. */
   readonly target: string
   /** Only for an archive in a directory. */
   readonly directory?: DirectoryStatus
+  /** Absent until an archiver has looked, and for a read-only archive. */
+  readonly location?: ArchiveLocation
+  /** Absent without a point, for a read-only archive, and from an older leader. */
+  readonly fullRead?: FullRead
   readonly readOnly: boolean
   /** `waiting`: no archiver has the job. */
   readonly state: 'active' | 'paused' | 'waiting'

@@ -8,6 +8,8 @@ const monthMs = 30 * 86_400_000
 export const rehearsalEveryMs: number = 7 * 86_400_000
 /** Each file is due once in this time. With a week until the next rehearsal, this leaves 6 of 90 days for delays. */
 export const cycleMs: number = 11 * rehearsalEveryMs
+/** A directory costs no traffic, and is read whole in this time. That leaves five days of a month for delays. */
+export const scrubPassMs: number = 25 * 86_400_000
 /** A smaller archive is read whole. */
 export const readBytesMin: number = 256 * 2 ** 20
 

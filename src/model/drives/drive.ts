@@ -13,7 +13,7 @@ export interface SmartResult {
 export interface DriveReport extends SmartResult {
   /** Empty if it is not known. Those of several drives, as under LVM or RAID, are joined with `+`. */
   readonly serial: string
-  /** Opaque. Disks with the same id are on the same drives, even if those have no serial number. */
+  /** An opaque id for each drive, joined with `+`. Disks that have one in common fail together. */
   readonly driveId?: string
 }
 

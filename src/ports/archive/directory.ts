@@ -1,5 +1,6 @@
 /** The directories that hold archives. Their disks and shares may be unmounted, replaced or hung at any time. */
 
+import type { Medium } from '../../model/drives/medium.ts'
 import type { ByteRange } from './files.ts'
 
 export interface DirectoryEntry {
@@ -13,6 +14,7 @@ export interface PathLocation {
   /** Without symbolic links. */
   readonly path: string
   readonly filesystem: string
+  readonly medium: Medium
 }
 
 /**

@@ -130,10 +130,10 @@ export class MemoryMountPoint {
         return exists
       },
       entries: async (folder) => this.#entries(await reach('entries', folder), folder),
-      locate: async (path) =>
-        path === '.'
-          ? { path: this.path, filesystem: mount.disk === this.beneath ? 'root' : 'disk' }
-          : { path, filesystem: 'root' },
+      locate: async (path) => {
+        const filesystem = path === '.' && mount.disk !== this.beneath ? 'disk' : 'root'
+        return { path: path === '.' ? this.path : path, filesystem, medium: { parts: [filesystem], isComplete: true } }
+      },
       close,
     }
   }

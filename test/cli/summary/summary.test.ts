@@ -125,6 +125,24 @@ describe('the summary of the status', () => {
     expect(protection('a machine', {}, { ...noDrills, latest })).to.match(/^partly.*FAILED 3 days ago/)
   })
 
+  it('archive rule 20: does not count an archive on a drive of the cluster, or one whose place is in doubt', () => {
+    const at = (location?: object) => ({ ...archive, target: '/mnt/a', directory: {}, location })
+    const site = (...archives: object[]): string => protection('the site', { archives })
+    const shared = at({ kind: 'same-drive', sharedWith: '/disks/a' })
+    expect(site(shared)).to.match(/^no: archive main is on the same drive as \/disks\/a: "holdfast archive add /)
+    expect(site(at({ kind: 'memory' }))).to.match(/^no: .*in memory/)
+    for (const location of [{ kind: 'unknown' }, { kind: 'same-machine' }, undefined])
+      expect(site(shared, at(location))).to.match(/^unknown: archived 10 min ago, but \/mnt\/a /)
+    expect(site(shared, at({ kind: 'separate' }))).to.match(/^yes: .*if \/mnt\/a is off site/)
+  })
+
+  it('says when an archive is read whole only in years, and when meta nodes may share a drive', () => {
+    const archives = [{ ...archive, fullRead: { everyMs: 1920 * dayMs } }]
+    expect(protection('the site', { archives })).to.match(/^yes: .*read whole only once in 5.3 years/)
+    const tolerance = { ...counts(1, 0), data: counts(2, 0), metadata: counts(1, 0) }
+    expect(protection('a disk', { tolerance })).to.match(/^partly: .*meta nodes of one machine/)
+  })
+
   it('counts directories of one filesystem as one drive', () => {
     const on = (...names: string[]) => ({
       notices: [finding('FILESYSTEM_SHARED', 'notice')],

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir, uptime } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { drivesOf } from '../../../src/drivers/drives/block-devices.ts'
+import { backingOf } from '../../../src/drivers/drives/block-devices.ts'
 import { reportDrives, watchDrives } from '../../../src/drivers/drives/drive-watch.ts'
 import { createNodeClock } from '../../../src/drivers/system/clock.ts'
 import { until } from '../../support/processes.ts'
@@ -26,7 +26,7 @@ describe('the drives of a disk', () => {
   afterEach(() => rmSync(system.root, { recursive: true }))
 
   async function report(path = '/mock/a'): Promise<string> {
-    const { serial, smart, smartReason } = await reportDrives(system.root, await drivesOf(system.root, path))
+    const { serial, smart, smartReason } = await reportDrives(system.root, (await backingOf(system.root, path)).drives)
     return `${serial} ${smart}: ${smartReason}`
   }
 

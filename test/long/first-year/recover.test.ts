@@ -67,7 +67,9 @@ needsDrives().describe('long: the page on recovery', () => {
     await team.untilHealthy()
     await untilStatus(/the site +NO .*"holdfast archive add/)
     await team.run(new Page('backup').block('archive add --to'))
-    await untilStatus(/a disk +yes[^]*a machine +yes[^]*a wrong delete +yes[^]*the site +yes .*restore rehearsed/)
+    await untilStatus(/a disk +yes[^]*a machine +yes[^]*a wrong delete +yes/)
+    // The share is a local directory, and the overlay of these machines hides the drive of the data directory.
+    await untilStatus(/the site +\? +archived .*may share a drive.*restore rehearsed/)
   })
 
   it('logs in to the console with the key that the README names', async () => {
@@ -175,7 +177,7 @@ needsDrives().describe('long: the page on recovery', () => {
     await team.verify()
     for (const number of [8, 9]) await join(await addMachine(site, number))
     await team.first.attempt(page.command('sudo holdfast takeover --yes'))
-    await untilStatus(/the site +yes/)
+    await untilStatus(/the site +\? +archived [^:;]*may share a drive with the cluster; (restore|not proven)/)
     guide.next('fsck --deep')
     guide.end()
     await check()

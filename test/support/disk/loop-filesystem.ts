@@ -43,7 +43,7 @@ function run(program: string, ...args: string[]): void {
 }
 
 /** Mounts a new, sparse filesystem at `path`, which is created if it is missing. */
-export function mountLoopFilesystem(path: string, type: 'xfs' | 'ext4' = 'xfs', size = '4G'): LoopFilesystem {
+export function mountLoopFilesystem(path: string, type: 'xfs' | 'ext4' | 'btrfs' = 'xfs', size = '4G'): LoopFilesystem {
   const image = join(mkdtempSync(join(tmpdir(), 'holdfast-loop-')), 'image')
   const cleaner = spawn('sh', ['-c', cleanUp, path, dirname(image)], {
     stdio: ['pipe', 'ignore', 'ignore'],

@@ -37,8 +37,8 @@ export class MockSystem {
     for (const one of lower) link(`sys/devices/${one}`, `${folder}/slaves/${basename(one)}`)
   }
 
-  mount(path: string, number: string, source = '/dev/root'): void {
-    const line = `30 1 ${number} / ${path.replaceAll(' ', '\\040')} rw shared:1 - ext4 ${source} rw\n`
+  mount(path: string, number: string, source = '/dev/root', type = 'ext4', options = 'rw'): void {
+    const line = `30 1 ${number} / ${path.replaceAll(' ', '\\040')} rw shared:1 - ${type} ${source} ${options}\n`
     appendFileSync(join(this.root, 'proc/self/mountinfo'), line)
   }
 

@@ -17,6 +17,16 @@ const directoryFiles = tests('directory/files')
 const directoryJob = tests('directory/job')
 
 const inDirectory: readonly Mutant[] = [
+  mutant(
+    'archive rule 20: only the filesystems are compared',
+    'drivers/drives/block-devices.js',
+    { by: 'test', file: 'test/drivers/drives/media.test.js' },
+    ['...failureDomainsOf(backing)', ''],
+  ),
+  mutant('archive rule 21: only the newest point is read', 'archive/store/verify-next.js', tests('directory/scrub'), [
+    "state !== 'draft')",
+    "state !== 'draft').slice(-1)",
+  ]),
   mutant('archive rule 14: a put does not look for the marker', directory, directoryFiles, [
     'await requireMarker(directory, this.#place);\n            await putFile(',
     'await putFile(',
@@ -29,7 +39,7 @@ const inDirectory: readonly Mutant[] = [
     'archive rule 14: an empty mount point passes the test',
     'replication/archive/directory/probe.js',
     directoryFiles,
-    ['await checkLocation(directory, probe)', ''],
+    ['await checkLocation(directory, probe)', 'undefined'],
   ),
   mutant('archive rule 14: an abandoned test runs', 'replication/archive/directory/test-runner.js', directoryJob, [
     'await isAbandoned(run)',

@@ -5,6 +5,7 @@ import { chown, type FileHandle, lstat, mkdir, open, opendir, realpath, rename, 
 import { dirname } from 'node:path'
 import type { DirectoryEntry, PathLocation } from '../../../ports/archive/directory.ts'
 import type { ByteRange } from '../../../ports/archive/files.ts'
+import { mediumOf } from '../../drives/block-devices.ts'
 
 const sectorBytes = 4096
 const entriesMax = 500_000
@@ -111,7 +112,7 @@ export async function entriesOf(folder: string): Promise<DirectoryEntry[]> {
 /** A failed data disk must not keep an operator from adding an archive. */
 export function locate(path: string): Promise<PathLocation | undefined> {
   return Promise.all([realpath(path), stat(path, { bigint: true })]).then(
-    ([real, { dev }]) => ({ path: real, filesystem: String(dev) }),
+    async ([real, { dev }]) => ({ path: real, filesystem: String(dev), medium: await mediumOf('/', real) }),
     () => undefined,
   )
 }

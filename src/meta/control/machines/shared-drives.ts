@@ -1,4 +1,4 @@
-/** Disks that are partitions or logical volumes of one drive. They have their own space, but fail together. */
+/** Disks that are partitions, logical volumes, subvolumes or loop files of one drive. They have their own space, but fail together. */
 
 import { failuresSurvived } from '../../../core/erasure/layout.ts'
 import type { DomainCounts } from '../../../model/disks/tolerance.ts'
@@ -8,6 +8,17 @@ import type { DiskView } from '../nodes/views.ts'
 
 type Disk = Pick<DiskView, 'driveId' | 'filesystem' | 'machine'>
 
+/** A volume or a pool may span several drives, and share only one of them with another disk. */
+function groupByDrive(disks: readonly Disk[]): Disk[][] {
+  const groups = new Map<string, Disk[]>()
+  const idsOf = ({ driveId }: Disk): string[] => driveId.split('+').filter(Boolean)
+  for (const disk of disks) {
+    const group = [...new Set(idsOf(disk).flatMap((id) => groups.get(id) ?? [])), disk]
+    for (const id of group.flatMap(idsOf)) groups.set(id, group)
+  }
+  return [...new Set(groups.values())]
+}
+
 export class SharedDrives {
   readonly #disks: number
   /** A drive with one filesystem is left to FILESYSTEM_SHARED. */
@@ -15,11 +26,8 @@ export class SharedDrives {
 
   /** `disks`: those in service. */
   constructor(disks: readonly Disk[]) {
-    const byDrive = new Map<string, Disk[]>()
-    for (const disk of disks)
-      if (disk.driveId !== '') byDrive.set(disk.driveId, [...(byDrive.get(disk.driveId) ?? []), disk])
     this.#disks = disks.length
-    this.#groups = [...byDrive.values()].filter((group) => new Set(group.map((disk) => disk.filesystem)).size > 1)
+    this.#groups = groupByDrive(disks).filter((group) => new Set(group.map((disk) => disk.filesystem)).size > 1)
   }
 
   /** Counts drives instead of disks. It assumes the worst placement, because data may be older than the knowledge of the drives. */

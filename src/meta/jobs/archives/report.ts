@@ -1,5 +1,6 @@
 /** The status of archives as health codes and as metrics. */
 
+import { sharedFateOf } from '../../../model/archive/location.ts'
 import type { ArchiveStatus } from '../../../model/archive/status.ts'
 import {
   type FindingText,
@@ -9,12 +10,18 @@ import {
   withAdvice,
 } from '../../../model/health-codes.ts'
 import { quote } from '../../../model/names.ts'
+import { shortList } from '../../../model/short-list.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import { warningOf } from '../report.ts'
 
 /** Fewer failures in a row are usual during an election. */
 const failuresMin = 3
-const notices: readonly HealthCodeName[] = ['ARCHIVE_PAUSED', 'ARCHIVE_KEY_CHANGED', 'ARCHIVE_DAMAGED']
+const notices: readonly HealthCodeName[] = [
+  'ARCHIVE_PAUSED',
+  'ARCHIVE_KEY_CHANGED',
+  'ARCHIVE_DAMAGED',
+  'ARCHIVE_SCRUB_LATE',
+]
 const doing = {
   job: 'run',
   list: 'list its points',
@@ -22,6 +29,7 @@ const doing = {
   prune: 'prune',
   rehearsal: 'rehearse',
   refill: 'refill chunks',
+  scrub: 'read its files',
 }
 
 function showAge(ageMs: number): string {
@@ -58,6 +66,13 @@ function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): Problem[] {
   } else if (archive.lost === 'files')
     problems.push(['ARCHIVE_DAMAGED', 'has damaged or missing files, so earlier points may be incomplete'])
   if (archive.late) problems.push(['ARCHIVE_LATE', lateness(archive)])
+  else if (archive.fullRead?.scrub?.late) {
+    const share = Math.floor(100 * archive.fullRead.scrub.share)
+    problems.push([
+      'ARCHIVE_SCRUB_LATE',
+      withAdvice(`was not read whole in time, and its pass is at ${share} %`, 'keep it mounted'),
+    ])
+  }
   if (partial)
     problems.push(['ARCHIVE_PARTIAL', `has a partial newest point; incomplete objects: ${partial.affectedObjects}`])
   if (!isKeyExported) {
@@ -81,6 +96,16 @@ function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): Problem[] {
   return problems
 }
 
+/** Beside a separate archive, one on a drive of the cluster is a useful source of refills. */
+function notSeparate(archives: readonly ArchiveStatus[]): HealthFinding[] {
+  const written = archives.filter(({ readOnly }) => !readOnly)
+  if (written.length === 0 || written.some(({ location }) => sharedFateOf(location) === undefined)) return []
+  const lines = written.map(({ name, location }) => `archive ${quote(name)} ${sharedFateOf(location)}`)
+  const cause = `${shortList(lines, '; ', 3)}, so the data has no copy that outlives the cluster's drives`
+  const next = 'run "holdfast archive add --name NAME --to URL" with a USB disk, a NAS or an S3 store'
+  return [{ code: 'ARCHIVE_NOT_SEPARATE', severity: 'notice', ...withAdvice(cause, next) }]
+}
+
 export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExported: boolean): HealthFinding[] {
   const problems = archives.flatMap((archive) =>
     problemsOf(archive, isKeyExported).map(([code, text]) => ({
@@ -98,7 +123,8 @@ export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExporte
     )
     return warningOf(code, lines).map((finding): HealthFinding => ({ ...finding, severity, subjects }))
   })
-  if (archives.length === 0 || archives.some(({ readOnly }) => !readOnly)) return findings
+  if (archives.length === 0 || archives.some(({ readOnly }) => !readOnly))
+    return [...findings, ...notSeparate(archives)]
   const summary = 'this cluster only reads an archive, and has none of its own: run "holdfast archive add"'
   return [...findings, { code: 'ARCHIVE_MISSING', severity: 'notice', summary }]
 }

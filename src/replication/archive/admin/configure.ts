@@ -3,6 +3,7 @@
 import { folders } from '../../../core/archive/names.ts'
 import { checkArchiveName, checkedSettings } from '../../../model/archive/check-settings.ts'
 import type { DirectoryTest } from '../../../model/archive/directory-test.ts'
+import { sharedFateOf } from '../../../model/archive/location.ts'
 import {
   type ArchiveAccess,
   type ArchivePlace,
@@ -164,7 +165,10 @@ export async function testNewArchive(
     await testStore(operator, access, { readOnly, lockMs }, use === 'check' ? 'never' : 'if free')
     return access
   }
-  const { place } = await testDirectory(operator, { place: access.place, use, sharedFilesystem })
+  const { place, location } = await testDirectory(operator, { place: access.place, use, sharedFilesystem })
+  const fate = sharedFilesystem ? undefined : sharedFateOf(location)
+  if (fate !== undefined)
+    operator.onWarning?.(`${place.path} ${fate}, so it does not protect against the loss of a drive or of the site`)
   // A directory that has no marker yet is none of the disks that share its path.
   if (use !== 'check' || place.id !== undefined) await refuseSamePlace(operator, place)
   return { place }

@@ -3,10 +3,11 @@
 import { equalBytes, toHex } from '../../../base/bytes.ts'
 import { markerName, randomNameBytes, temporaryFolder } from '../../../core/archive/names.ts'
 import type { DirectoryTest, TestedDirectory } from '../../../model/archive/directory-test.ts'
+import { type ArchiveLocation, locationOf } from '../../../model/archive/location.ts'
 import type { DirectoryPlace } from '../../../model/archive/place.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
-import type { Directory } from '../../../ports/archive/directory.ts'
+import type { Directory, PathLocation } from '../../../ports/archive/directory.ts'
 import type { ArchiveFiles } from '../../../ports/archive/files.ts'
 import { checkOwner, claimArchive, signsOfUse, takeOverPrefix, type Writer } from '../owner.ts'
 import { type DirectoryEnv, directoryArchiveFiles, putFile } from './files.ts'
@@ -29,19 +30,21 @@ function refuse(message: string): never {
 async function checkLocation(
   directory: Directory,
   { place, dataPaths, sharedFilesystem }: DirectoryProbe,
-): Promise<void> {
+): Promise<ArchiveLocation> {
   const own = await directory.locate('.')
   if (own === undefined) throw absence(`${place.path} was unmounted during the test`)
   let shared: string | undefined
+  const data: PathLocation[] = []
   for (const path of dataPaths) {
     const other = await directory.locate(path)
     if (other !== undefined && `${own.path}/`.startsWith(`${other.path}/`))
       refuse(`${place.path} is inside ${path}, which holds data of this cluster: use another disk or a share`)
+    if (other !== undefined) data.push(other)
     if (other?.filesystem === own.filesystem) shared ??= `the filesystem of ${path}`
   }
   // That is where an empty mount point is.
   if ((await directory.locate('/'))?.filesystem === own.filesystem) shared ??= 'the root filesystem'
-  if (shared === undefined || sharedFilesystem === true) return
+  if (shared === undefined || sharedFilesystem === true) return locationOf(own.medium, data)
   const ways = 'mount its disk or share. If it really belongs there, add --shared-filesystem'
   refuse(`${place.path} is on ${shared}, and would be lost with it: ${ways}`)
 }
@@ -83,14 +86,14 @@ export async function probeDirectory(
   if (found === undefined && !adds) throw noArchiveIn(path)
   if (wanted !== undefined && found?.id !== wanted) throw absence(`${path} holds another archive`)
   if (found !== undefined && use === 'read') return { place: found, ...(await signsOfUse(filesAt(found), writer)) }
-  await checkLocation(directory, probe)
+  const location = await checkLocation(directory, probe)
   if (found === undefined) await requireEmpty(directory, path)
   else if (adds) await checkOwner(filesAt(found), writer)
-  if (use === 'check') return { place: { path, id: found?.id }, isForeign: false, newestPointMs: 0 }
+  if (use === 'check') return { place: { path, id: found?.id }, isForeign: false, newestPointMs: 0, location }
   const place = { path, id: found?.id ?? toHex(env.entropy.bytes(randomNameBytes)) }
   if (found?.id === undefined) await putFile(env, directory, markerName, [markerOf(place.id)])
   const files = filesAt(place)
   await tryFile(env, files, path)
   await (use === 'write' ? claimArchive(files, writer) : takeOverPrefix(files, writer))
-  return { place, ...(await signsOfUse(files, writer)) }
+  return { place, location, ...(await signsOfUse(files, writer)) }
 }

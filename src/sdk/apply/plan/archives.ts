@@ -39,8 +39,8 @@ function ruleText({ periodMs, forMs }: KeepRule): string {
 }
 
 /** As the file writes them. A size gets its exact number too, because the texts are compared. */
-function settingTexts(settings: ArchiveSettings): Record<string, string> {
-  const { everyMs, keep, lockMs, awayMs = 0, rate, rehearsalBytes = rehearsalBytesDefault, excluded } = settings
+function settingTexts(settings: ArchiveSettings, place: ArchivePlace): Record<string, string> {
+  const { everyMs, keep, lockMs, awayMs = 0, rate, rehearsalBytes, excluded } = settings
   const sizeText = (bytes: number, zero: string): string =>
     bytes === 0 ? zero : `${showBytes(bytes)} (${bytes} bytes)`
   return {
@@ -49,14 +49,19 @@ function settingTexts(settings: ArchiveSettings): Record<string, string> {
     lock: timeText(lockMs, 'none'),
     away: timeText(awayMs, 'none'),
     rate: sizeText(rate, 'none'),
-    rehearsalTraffic: sizeText(rehearsalBytes, 'unlimited'),
+    rehearsalTraffic: sizeText(rehearsalBytes ?? (isDirectory(place) ? 0 : rehearsalBytesDefault), 'unlimited'),
     exclude: excluded.toSorted().join(',') || 'none',
   }
 }
 
-function settingsDiffer(differs: Differs, before: ArchiveSettings, after: ArchiveSettings): boolean {
-  const old = settingTexts(before)
-  return Object.entries(settingTexts(after))
+function settingsDiffer(
+  differs: Differs,
+  place: ArchivePlace,
+  before: ArchiveSettings,
+  after: ArchiveSettings,
+): boolean {
+  const old = settingTexts(before, place)
+  return Object.entries(settingTexts(after, place))
     .map(([name, text]) => differs(name, old[name], text))
     .includes(true)
 }
@@ -98,7 +103,7 @@ function planNew(plan: Plan, { name, field }: Named, wish: ArchiveWish, added: M
   const differs = plan.change('create', 'archive', name)
   differs('to', null, placeName(access.place))
   accessDiffers(differs, undefined, access)
-  settingsDiffer(differs, archiveDefaults, { ...archiveDefaults, ...settings })
+  settingsDiffer(differs, access.place, archiveDefaults, { ...archiveDefaults, ...settings })
   const jobOf = (at: ArchiveAccess) => ({ ...newArchiveJob(name, at, settings), flows: [] })
   const request = jobOf(access)
   plan.call(field, 'createJob', request)
@@ -135,7 +140,7 @@ function planChange(plan: Plan, { name, field }: Named, wish: ArchiveWish, { job
   const spec = { ...before, ...wish.settings, ...(!inDirectory(access) && { place: access.place }) }
   const differs = plan.change('update', 'archive', name)
   const hasNewAccess = accessDiffers(differs, oldAccess, access)
-  if (!settingsDiffer(differs, before, spec) && !hasNewAccess) return
+  if (!settingsDiffer(differs, before.place, before, spec) && !hasNewAccess) return
   plan.call(field, 'changeJob', {
     job: archiveJobName(name),
     ifRevision: job.revision,

@@ -23,7 +23,7 @@ const exempt: Readonly<Record<string, string>> = {
     replication/flow/ replication/jobs/lease.ts replication/migration/ replication/offsite/ replication/s3/
     replication/webhook/ server/journal/writer.ts storage/engine/space/hole-puncher.ts
     main/supervisor/node-process.ts server/backups/pace.ts archive/job/ archive/run/
-    archive/rehearse/ main/archiver/rehearsal/`,
+    archive/rehearse/ archive/store/verify-next.ts main/archiver/rehearsal/`,
   'It ends with a start, a stop or a restore, which reports its own result.': `
     main/node/storage-node.ts main/process/exit.ts main/server/apply-file.ts main/server/presets.ts main/server/checks/ main/server/setup/
     meta/meta.ts meta/peers/formation.ts server/enrollment/clock-skew.ts server/enrollment/join.ts

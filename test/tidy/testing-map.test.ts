@@ -98,7 +98,7 @@ describe('test/COVERAGE.md: the map of the scenarios', () => {
 
   it('has tests for each rule of the archive', () => {
     const rules = sectionOf('The archive rules', 11).match(/^\| archive rule \d+ (?=.*`test\/)/gm)
-    expect(rules).to.deep.equal(Array.from({ length: 19 }, (_, i) => `| archive rule ${i + 1} `))
+    expect(rules).to.deep.equal(Array.from({ length: 21 }, (_, i) => `| archive rule ${i + 1} `))
   })
 
   it('has tests for each rule of undo', () => {

@@ -94,7 +94,7 @@ export const archiveCodes = {
     page: 'archive-directory.md#the-same-drive',
     meaning: `Every archive is on a drive that also holds data of the cluster, or in memory. One failure would take both. ${notice}`,
     check: '`holdfast archive status` names the directory of the cluster on that drive, and `lsblk` shows the layers.',
-    act: 'Run `holdfast archive add --name NAME` with an empty directory on a USB disk or a NAS, or with a bucket. Keep the old archive until the new one has passed a rehearsal.',
+    act: 'Run `holdfast archive add --name NAME --to URL` with an empty directory on a USB disk or a NAS, or with a bucket. Keep the old archive until the new one has passed a rehearsal.',
     verify: 'The notice clears, and `holdfast status` counts the new archive once it has a point.',
   },
   ARCHIVE_SCRUB_LATE: {

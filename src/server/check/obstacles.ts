@@ -10,6 +10,7 @@ import type { Clock } from '../../ports/clock.ts'
 const repeatsMin = 3
 /** A check rests for most of its time, so a stall takes longer to be certain. */
 const stallFactor = 3
+const dayMs = 86_400_000
 
 /** Something that has happened `count` times in a row. */
 interface Series {
@@ -48,9 +49,13 @@ export class CheckObstacles {
     return series.count >= repeatsMin && series.lastMs - series.sinceMs >= this.#quietMs
   }
 
-  /** The first backup has none before it, and does not count. */
-  sawBackup(name: string): void {
-    if ((this.#newestBackup ?? name) !== name) this.#unchecked = this.#extended(this.#unchecked, '')
+  /**
+   * The first backup has none before it, and does not count. In a large cluster, each change brings a backup from the leader,
+   * and only the daily one is the member's own. So those of other members count once a day.
+   */
+  sawBackup(name: string, isForeign = false): void {
+    const isRoutine = isForeign && this.#clock.monotonicMs() - (this.#unchecked?.lastMs ?? -Infinity) < dayMs
+    if ((this.#newestBackup ?? name) !== name && !isRoutine) this.#unchecked = this.#extended(this.#unchecked, '')
     this.#newestBackup = name
   }
 

@@ -119,7 +119,8 @@ export class StateChecker {
   /** Call it after each round of backups. An old cluster version has no journal, and so no check is expected. */
   offer(standings: Standings, hasJournal: boolean): void {
     const [newest] = standings.backups
-    if (hasJournal && newest !== undefined) this.#obstacles.sawBackup(newest.name)
+    const isForeign = newest?.node !== undefined && newest.node !== this.#options.memberId
+    if (hasJournal && newest !== undefined) this.#obstacles.sawBackup(newest.name, isForeign)
     this.#standings = standings
     this.wake()
   }

@@ -39,6 +39,16 @@ describe('the obstacles of a state check', () => {
     expect(obstacles.lasting()).to.equal(undefined)
   })
 
+  it("accepts the leader's backups during a day of changes, but not for three days", () => {
+    const afterHours = (hours: number): string | undefined => {
+      for (let left = hours; left > 0; left--) obstacles.sawBackup(String((nowMs += hourMs)), true)
+      return obstacles.lasting()
+    }
+    obstacles.idle('from another member')
+    expect(afterHours(24)).to.equal(undefined)
+    expect(afterHours(48)).to.include('from another member')
+  })
+
   it('reports a comparison with the other members that keeps failing', () => {
     const check = (error?: string) => (): void => {
       obstacles.compared(error)

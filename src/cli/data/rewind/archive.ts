@@ -1,12 +1,12 @@
 /** Names the archive point that has what undo cannot return. The console uses it too. */
 
 import { shellWord } from '../../../base/shell-word.ts'
-import type { ArchivePoint } from '../../../model/archive/state.ts'
+import { archiveSpecOf } from '../../../model/archive/spec.ts'
+import { type ArchivePoint, archiveStateOf } from '../../../model/archive/state.ts'
 import { asStoreError } from '../../../model/errors.ts'
 import type { UndoLoss } from '../../../model/objects/undo.ts'
-import { createArchives } from '../../../replication/archive/admin/archives.ts'
+import { knownPoints } from '../../../replication/archive/admin/known-points.ts'
 import type { CallLimits, Store } from '../../../sdk/api/types.ts'
-import { noDrivers } from '../../archive/client.ts'
 import { showTime } from '../../format.ts'
 
 export interface ArchiveAdvice {
@@ -32,8 +32,6 @@ interface Candidate {
   readonly point: ArchivePoint
 }
 
-/** The call waits for an archiver that has never listed its store. */
-const pointsMs = 15_000
 /** Leaves room for the id of a point in a bucket name. */
 const nameMax = 40
 
@@ -42,7 +40,7 @@ function hasAll({ state, timeMs }: ArchivePoint, loss: UndoLoss): boolean {
 }
 
 /** The best of the points from before the first object was replaced. */
-export function adviceFrom(candidates: readonly Candidate[], wanted: Wanted): ArchiveAdvice | undefined {
+function adviceFrom(candidates: readonly Candidate[], wanted: Wanted): ArchiveAdvice | undefined {
   const { bucket, prefix, loss, connection = [] } = wanted
   const [best] = candidates
     .filter(
@@ -64,26 +62,31 @@ export function adviceFrom(candidates: readonly Candidate[], wanted: Wanted): Ar
   return { has: 'some', ...found, text: `${name}${flaw} has only those that were written before it: ${command}` }
 }
 
-/** It never fails, because its error would hide the loss. */
-export async function findArchiveAdvice(store: Store, wanted: Wanted, limits: CallLimits): Promise<ArchiveAdvice> {
+async function search(store: Store, wanted: Wanted, limits: CallLimits): Promise<ArchiveAdvice> {
+  const { admin } = store
+  const [{ jobs }, clusterId] = await Promise.all([admin.jobs.list(limits), admin.clusterId(limits)])
+  const archives = jobs.filter((job) => job.kind === 'archive' && !archiveSpecOf(job).excluded.includes(wanted.bucket))
   const candidates: Candidate[] = []
-  let problem: string | undefined
-  const note = (error: unknown): undefined => void (problem = asStoreError(error, 'list the points').message)
-  const status = await store.admin.status(limits).catch(note)
-  if (status?.verdict === 'no quorum' || status?.verdict === 'no answer') problem = 'no leader answers'
-  const archives = (status?.archives ?? []).filter(({ settings }) => !settings.excluded.includes(wanted.bucket))
-  for (const { name } of archives) {
-    const list = await createArchives(store, noDrivers)
-      .points({ ...limits, name, timeoutMs: pointsMs })
-      .catch(note)
-    for (const point of list?.points ?? []) {
-      if (point.clusterId === status?.clusterId) candidates.push({ archive: name, point })
+  for (const job of archives) {
+    for (const point of await knownPoints(store, job, archiveStateOf(job), limits)) {
+      if (point.clusterId === clusterId) candidates.push({ archive: job.name, point })
     }
   }
   const advice = adviceFrom(candidates, wanted)
   if (advice !== undefined) return advice
-  if (problem !== undefined)
-    return { has: 'unknown', text: `the archives were not checked (${problem}): see "holdfast archive ls"` }
+  if (archives.some((job) => archiveStateOf(job).unreadablePoints === undefined))
+    return unchecked('one has not been listed yet')
   const text = archives.length === 0 ? 'there is no archive of this bucket' : 'no archive has a point of that time'
   return { has: 'none', text }
+}
+
+function unchecked(why: string): ArchiveAdvice {
+  return { has: 'unknown', text: `the archives were not checked (${why}): see "holdfast archive ls"` }
+}
+
+/** It never fails, because its error would hide the loss. */
+export function findArchiveAdvice(store: Store, wanted: Wanted, limits: CallLimits): Promise<ArchiveAdvice> {
+  return search(store, wanted, limits).catch((error: unknown) =>
+    unchecked(asStoreError(error, 'list the points').message),
+  )
 }

@@ -1,6 +1,5 @@
 /** Implements `archivesOf(store)`, which the commands of `holdfast archive` use too. */
 
-import { withDamage } from '../../../core/archive/damage.ts'
 import { parsedObject } from '../../../model/archive/spec.ts'
 import { archiveNotes, archiveStateOf } from '../../../model/archive/state.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -9,16 +8,10 @@ import type { Job } from '../../../model/replication/jobs.ts'
 import type { Store } from '../../../sdk/api/types.ts'
 import { within } from '../../../sdk/call/scope.ts'
 import type { S3Env } from '../../s3/connection.ts'
+import { knownPoints } from './known-points.ts'
 import { findArchive, type Operator, requireWritable } from './operator.ts'
 import { awaitTask, requestTask } from './request.ts'
-import type {
-  AffectedObject,
-  ArchivePoint,
-  ArchivePoints,
-  ArchiveRunOptions,
-  Archives,
-  ArchiveStatus,
-} from './types.ts'
+import type { AffectedObject, ArchivePoints, ArchiveRunOptions, Archives, ArchiveStatus } from './types.ts'
 
 async function statusOf({ store, signal }: Operator, { name }: Job): Promise<ArchiveStatus> {
   const found = (await store.admin.status({ signal })).archives?.find((archive) => archive.name === name)
@@ -33,10 +26,7 @@ async function pointsOf(operator: Operator, job: Job): Promise<ArchivePoints> {
   else if (job.holder === undefined || state.runs?.list?.failure || state.runs?.point?.failure) {
     onWarning?.('the archiver does not reach the store now, so this list may be outdated')
   }
-  const points: ArchivePoint[] = []
-  for await (const { data } of store.admin.jobs.notes(job, archiveNotes.points, { signal }))
-    points.push(withDamage(JSON.parse(data) as ArchivePoint, state.damagedPoints))
-  return { points: points.sort((a, b) => a.sequence - b.sequence), unreadable: state.unreadablePoints ?? 0 }
+  return { points: await knownPoints(store, job, state, { signal }), unreadable: state.unreadablePoints ?? 0 }
 }
 
 async function incompleteOf({ store, signal }: Operator, job: Job): Promise<AffectedObject[]> {

@@ -187,6 +187,7 @@ function againstDelete(facts: ProtectionFacts): Answer {
   const isShortened = isCut || isShort
   const gaps = [
     ...(isShortened ? ['limited by space'] : []),
+    ...(has(facts.status, 'UNDO_INCOMPLETE') ? ['some kept versions are unreadable'] : []),
     ...(bucketsOff > 0 ? [`off in ${plural(bucketsOff, 'bucket')}`] : []),
   ]
   if (isShort) {

@@ -83,11 +83,8 @@ import { type DrillCommand, executeDrillCommand, isDrillCommand } from './drills
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
 import { askForRotatedExport, executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
 import { buildSummaries, clearSummaries } from './summaries/build.ts'
-import { markKept, unmarkRestored } from './kept/marks.ts'
-import { trimKept } from './kept/trim.ts'
 import { erase } from './undo/erase.ts'
-import { setUndo } from './undo/period.ts'
-import { forgetKept } from './undo/queue.ts'
+import { executeUndoCommand, isUndoCommand, type UndoCommand } from './undo/execute.ts'
 import { saveMassDeletes } from './mass-delete/execute.ts'
 import { rescueKey, rescueRecord } from './rescue/schema.ts'
 
@@ -241,6 +238,7 @@ function execute(tx: Transaction, command: Command): Reply {
       else if (isAlertCommand(command)) executeAlertCommand(tx, command)
       else if (isRingCommand(command)) executeRingCommand(tx, command)
       else if (isMemberCommand(command)) executeMemberCommand(tx, command)
+      else if (isUndoCommand(command)) executeUndoCommand(tx, command)
       else if (isDefaultsCommand(command)) executeDefaultsCommand(tx, command)
       else executeWithoutResult(tx, command)
       return done
@@ -276,6 +274,7 @@ type CommandWithoutResult = Exclude<
   | ConversionCommand
   | UsageCommand
   | DefaultsCommand
+  | UndoCommand
   | MachineCommand
   | DrillCommand
   | WorkCommand
@@ -288,11 +287,6 @@ type CommandWithoutResult = Exclude<
 type ClusterKind =
   | 'raiseVersion'
   | 'setQuota'
-  | 'setUndo'
-  | 'forgetKept'
-  | 'markKept'
-  | 'unmarkRestored'
-  | 'trimKept'
   | 'keepSession'
   | 'closeSession'
   | 'expireSessions'
@@ -402,16 +396,6 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return raiseVersion(tx, command.version)
     case 'setQuota':
       return setQuota(tx, command)
-    case 'setUndo':
-      return setUndo(tx, command)
-    case 'forgetKept':
-      return forgetKept(tx, command)
-    case 'markKept':
-      return markKept(tx, command.bucket)
-    case 'unmarkRestored':
-      return unmarkRestored(tx, command.manifests)
-    case 'trimKept':
-      return trimKept(tx, command)
     case 'keepSession':
       return keepSession(tx, command.session)
     case 'closeSession':

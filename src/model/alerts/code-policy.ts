@@ -60,6 +60,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   SPACE_LOW: after(5 * minute),
   // A cluster that is full and busy has it all the time.
   UNDO_SHORT: { delayMs: 10 * minute, repeatMs: 7 * dayMs, role: 'effect' },
+  UNDO_INCOMPLETE: { delayMs: 30 * minute, repeatMs: 7 * dayMs, role: 'effect' },
   META_FILLING_UP: after(5 * minute),
   REPAIR_STUCK: after(5 * minute),
   ADDRESS_AT_RISK: effect(5 * minute),

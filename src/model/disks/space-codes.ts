@@ -11,6 +11,15 @@ export const spaceCodes = {
     undo: 'Removed objects cannot be brought back.',
     page: 'space.md#warnings',
   },
+  UNDO_INCOMPLETE: {
+    meaning:
+      'Some versions that undo keeps have no available replica. Kept data gives up its spare replicas when disks are full, so one disk can be enough for that. Live data is not affected.',
+    check: '`holdfast status` names the disks that are down.',
+    act: 'Nothing, unless you need those versions. Then bring the disks back, or use `holdfast archive get`.',
+    verify: 'The notice clears when the disks return, or when undo has forgotten those versions.',
+    undo: 'Nothing was changed.',
+    page: 'undo.md#how-far-it-reaches',
+  },
   UNDO_SHORT: {
     meaning:
       'Undo has given up versions that were removed less than a day ago, or within a shorter period, because the disks or the metadata had no room. An earlier wrong delete can be repaired only from an archive. Live data is not affected. This is a notice: it does not change the verdict.',

@@ -82,7 +82,8 @@ export class Stage {
         const chunk = this.#chunk(id)
         if (chunk === undefined || chunk.garbageMs || this.#hasLeftStripeInTrash(chunk)) continue
         const found = this.site.invariants.intactCopies(id)
-        if (found < (chunk.stripe === undefined ? replicas : 1)) return `chunk ${id} has ${found} replicas`
+        const wanted = chunk.liveCopies === undefined ? replicas : chunk.copies
+        if (found < (chunk.stripe === undefined ? wanted : 1)) return `chunk ${id} has ${found} replicas`
       }
       return undefined
     })

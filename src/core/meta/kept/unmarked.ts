@@ -9,6 +9,7 @@ import type { Transaction } from '../view.ts'
 export function unmarked(tx: Transaction, chunk: ChunkRecord): ChunkRecord {
   if (chunk.keptMs === undefined) return chunk
   const { liveCopies } = chunk
-  const target = liveCopies && targetOf(Math.max(chunk.copies, grantedCopies(tx, liveCopies)), liveCopies)
-  return { ...chunk, ...(target || {}), keptMs: undefined, keptBy: undefined, liveCopies: undefined }
+  const target =
+    liveCopies === undefined ? {} : targetOf(Math.max(chunk.copies, grantedCopies(tx, liveCopies)), liveCopies)
+  return { ...chunk, ...target, keptMs: undefined, keptBy: undefined, liveCopies: undefined }
 }

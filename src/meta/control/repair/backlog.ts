@@ -16,6 +16,7 @@ import type { ChunkFacts } from './chunk-facts.ts'
 import type { LastCopySize, MeasuredChunks } from '../status/last-copy-bytes.ts'
 import { noTargetReasons, type Repair } from './repair.ts'
 import { concernsClass } from './holds.ts'
+import { countSharing } from './stripes/members.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
@@ -29,6 +30,32 @@ export const nothingStored: Stored = { chunks: 0, bytes: 0 }
 /** Mean chunk size. Pinned chunks belong to no object, so without objects this uses the mean size of past copies. */
 function meanBytes({ meter }: Repair, { chunks, bytes }: Stored): number {
   return bytes === 0 ? meter.meanBytes : Math.min(limits.chunkBytesMax, bytes / chunks)
+}
+
+/**
+ * Under-replicated chunks, except those that always wanted more replicas than there are disks for. While copies run,
+ * returns all of them: this is called after each copy, and the exact count visits every repair group.
+ */
+export function missedOf(repair: Repair, topology: Topology): number {
+  if (repair.copiesShort) return repair.short
+  const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
+  const places = { node: nodes.length, disk: topology.members.count.disk }
+  const asBefore = repair.queue.countParked(
+    (reason, { class: need, facts }) =>
+      noTargetReasons.includes(reason) && underReplicatedClasses.includes(need) && hasAll(topology, facts, places),
+  )
+  return repair.short - asBefore + (repair.members.exist ? countSharing(repair.queue, places) : 0)
+}
+
+/** True when every listed replica is valid, or every disk has one. For a member: when every node has a member. */
+function hasAll(topology: Topology, { replicas, stripe }: ChunkFacts, places: { node: number; disk: number }): boolean {
+  if (stripe?.isUnsealing === false) return places[stripe.unit] < stripe.k + stripe.m
+  const counted = new Set(topology.counted(replicas).map(({ disk }) => disk))
+  if (counted.size === 0) return false
+  return (
+    counted.size >= Math.max(places.node, places.disk) ||
+    replicas.every(({ disk, state }) => state === 'deleting' || counted.has(disk))
+  )
 }
 
 /** Bytes to copy until no chunk is under-replicated. A chunk that lacks two replicas counts twice. */

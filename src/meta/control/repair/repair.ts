@@ -29,7 +29,7 @@ import { Salvage } from './salvage.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import { classOf, isComplete, type Redundancy, redundancyOf } from './redundancy.ts'
 import { type CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
-import { countSharing, StripeMembers } from './stripes/members.ts'
+import { StripeMembers } from './stripes/members.ts'
 import { summarize } from './stripes/summary.ts'
 import { countedKindOf } from '../summaries/samples.ts'
 import type { Summaries } from '../summaries/summaries.ts'
@@ -46,6 +46,8 @@ export interface RepairParts extends PlannerParts, CopyParts {
   unsafeStripe(): void
   /** A chunk has no valid replica left. */
   lost(chunk: ChunkId): void
+  /** Likewise for a chunk that no live object refers to. */
+  lostDeleted(chunk: ChunkId, record: ChunkRecord): void
   /** A chunk waits for the check of some of these replicas. */
   awaited(replicas: readonly ReplicaRecord[]): void
   /** Requests a rescan of all disks, because the set of lost chunks overflowed. */
@@ -173,21 +175,6 @@ export class Repair {
     return this.queue.runningCopies().some(({ item }) => underReplicatedClasses.includes(item.class))
   }
 
-  /**
-   * Under-replicated chunks, except those that always wanted more replicas than there are disks for. While copies run,
-   * returns all of them: this is called after each copy, and the exact count visits every repair group.
-   */
-  get missed(): number {
-    if (this.copiesShort) return this.short
-    const nodes = [...this.#parts.topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
-    const places = { node: nodes.length, disk: this.#parts.topology.members.count.disk }
-    const asBefore = this.queue.countParked(
-      (reason, { class: need, facts }) =>
-        noTargetReasons.includes(reason) && underReplicatedClasses.includes(need) && this.#hasAll(facts, places),
-    )
-    return this.short - asBefore + (this.members.exist ? countSharing(this.queue, places) : 0)
-  }
-
   /** The chunk's place in the queue, or that of the unlisted group that counts it. */
   placeOf(chunk: ChunkId): QueuePlace<Plan, ChunkFacts> | undefined {
     const place = this.queue.get(chunk)
@@ -216,17 +203,6 @@ export class Repair {
       (reason, { class: need }) => lacksNodeReasons.includes(reason) && underReplicatedClasses.includes(need),
     )
     return this.queue.short > lacksNode || this.#parts.isScanning()
-  }
-
-  /** True when every listed replica is valid, or every disk has one. For a member: when every node has a member. */
-  #hasAll({ replicas, stripe }: ChunkFacts, places: { node: number; disk: number }): boolean {
-    if (stripe?.isUnsealing === false) return places[stripe.unit] < stripe.k + stripe.m
-    const counted = new Set(this.#parts.topology.counted(replicas).map(({ disk }) => disk))
-    if (counted.size === 0) return false
-    return (
-      counted.size >= Math.max(places.node, places.disk) ||
-      replicas.every(({ disk, state }) => state === 'deleting' || counted.has(disk))
-    )
   }
 
   /** True when every possibly under-replicated chunk has been checked. */
@@ -438,6 +414,7 @@ export class Repair {
     const entries = chunks.map((chunk, i) => ({ chunk, record: records[i] }))
     const lost = entries.filter(({ chunk, record }) => record !== undefined && this.#hasNoSource(chunk, record))
     const discarded = await discardedOf(queries, lost)
+    for (const { chunk, record } of lost) if (record && discarded.has(chunk)) this.#parts.lostDeleted(chunk, record)
     return entries.map(({ chunk, record }) => (discarded.has(chunk) ? undefined : record))
   }
 

@@ -15,6 +15,7 @@ import type { MachineProcesses } from '../machines/processes.ts'
 import { SpacePressure } from '../space/pressure.ts'
 import { DiskChecks } from '../reconcile/disk-checks.ts'
 import { Reconcile } from '../reconcile/reconcile.ts'
+import { missedOf } from '../repair/backlog.ts'
 import { DiskScan } from '../repair/disk-scan.ts'
 import { Repair } from '../repair/repair.ts'
 import { spaceDemandOf } from '../space/repair-demand.ts'
@@ -79,6 +80,7 @@ export function repairOf(term: Controllers, own: PrivateControllers): Repair {
       if (term.erasure.copyTarget(chunk) === undefined) term.trim.add(chunk)
     },
     lost: (chunk) => term.reconcile.strays.lost(chunk),
+    lostDeleted: (chunk, record) => term.undo.damage.lost(chunk, record),
     repaired: (chunk, disks, source) => term.scrub.repaired(chunk, disks, source),
     unsafeStripe: () => term.erasure.foundUnsafe(),
     summaries: term.summaries,
@@ -214,7 +216,7 @@ export function incidentsOf(term: Controllers, traffic: ClientTraffic, scanned: 
     absence: (node) => term.health.absence(node),
     scanned,
     diskTotals: () => term.summaries.diskTotals(),
-    missed: () => term.repair.missed,
+    missed: () => missedOf(term.repair, term.topology),
     lost: () => term.repair.lost.size,
     hasStripes: () => term.repair.members.exist,
     refuses: () => term.space.putCodes().some(({ severity }) => severity === 'critical'),

@@ -35,7 +35,11 @@ async function withUndo(
   status: ControlStatus,
 ): Promise<Pick<LeaderStatus, 'undo' | 'notices'>> {
   const buckets = await bucketReaches(context, undo.queues)
-  const notices = [...(status.notices ?? []), ...(await undoShortfall(context, undo, buckets))]
+  const notices = [
+    ...(status.notices ?? []),
+    ...(await undoShortfall(context, undo, buckets)),
+    ...undo.damage.notices(),
+  ]
   return { undo: undoStatus(context, buckets), notices }
 }
 

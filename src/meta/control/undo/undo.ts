@@ -3,6 +3,7 @@
 import type { Garbage } from '../gc/garbage.ts'
 import type { Repair } from '../repair/repair.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { UndoDamage } from './damage.ts'
 import { UndoExpiry } from './expiry.ts'
 import { KeptBytes } from './kept-bytes.ts'
 import { KeptMarks } from './kept-marks.ts'
@@ -19,6 +20,7 @@ interface Parts extends SpareParts {
 export class Undo {
   readonly queues: UndoQueues
   readonly expiry: UndoExpiry
+  readonly damage: UndoDamage
   readonly marks: KeptMarks
   readonly spares: SpareReplicas
   readonly space: UndoSpace
@@ -33,6 +35,7 @@ export class Undo {
     this.#garbage = garbage
     this.isMetaShort = () => space.warnings.isMetaShort()
     this.expiry = new UndoExpiry(context, queues, this.isMetaShort)
+    this.damage = new UndoDamage(context, topology)
     this.marks = new KeptMarks(context, queues, () => repair.queue.size > 0 || !repair.queue.unlisted.isEmpty)
     const spares = (this.spares = new SpareReplicas(context, parts, this.marks))
     const trimmed = (): void => this.bytesChanged(Number.POSITIVE_INFINITY)

@@ -85,7 +85,7 @@ for (const [how, config] of Object.entries({ scans: {}, counts: { scannedChunksM
           for (const id of disks[0]?.intactIds() ?? []) if (held.size < held.add(`${i} ${id}`).size) copied.push(id)
       }
       const isKept = copied.map((id) => kept.some((name) => Number.parseInt(name, 16) === id))
-      expect(isKept).to.deep.equal(isKept.toSorted())
+      expect(isKept).to.deep.equal(isKept.toSorted((a, b) => Number(a) - Number(b)))
       expect([await lacking(live), await lacking(kept)]).to.deep.equal([0, 0])
     })
 
@@ -134,6 +134,21 @@ for (const [how, config] of Object.entries({ scans: {}, counts: { scannedChunksM
       await cluster.pass(60_000)
       expect(new Set(await validOf(ids))).to.deep.equal(new Set([3]))
       expect((await status()).verdict).to.equal('healthy')
+    })
+
+    it('raise a notice while a node is down that has their last replicas', async () => {
+      const { site, cluster, status } = await start([30, 30, 30], config)
+      await site.remove(await site.fill())
+      for (let i = 0; i < 10; i++) expect(await site.put(`new${i}`)).to.equal('none')
+      await cluster.pass(10_000)
+      const isReported = async () => (await status()).notices.some(({ code }) => code === 'UNDO_INCOMPLETE')
+      expect(await isReported()).to.equal(false)
+      cluster.storages[0]?.crash()
+      await cluster.pass(20_000)
+      expect([await isReported(), (await status()).chunks.lost]).to.deep.equal([true, 0])
+      cluster.storages[0]?.start()
+      await cluster.pass(20_000)
+      expect(await isReported()).to.equal(false)
     })
 
     it('move off a drained node that has their last replicas', async () => {

@@ -1,0 +1,31 @@
+/** Runs the commands of undo that have no result. */
+
+import { markKept, unmarkRestored } from '../kept/marks.ts'
+import { trimKept } from '../kept/trim.ts'
+import type { Command } from '../schema/commands.ts'
+import type { Transaction } from '../view.ts'
+import { setUndo } from './period.ts'
+import { forgetKept } from './queue.ts'
+
+const kinds = ['setUndo', 'forgetKept', 'markKept', 'unmarkRestored', 'trimKept'] as const
+
+export type UndoCommand = Extract<Command, { kind: (typeof kinds)[number] }>
+
+export function isUndoCommand(command: Command): command is UndoCommand {
+  return kinds.some((kind) => kind === command.kind)
+}
+
+export function executeUndoCommand(tx: Transaction, command: UndoCommand): void {
+  switch (command.kind) {
+    case 'setUndo':
+      return setUndo(tx, command)
+    case 'forgetKept':
+      return forgetKept(tx, command)
+    case 'markKept':
+      return markKept(tx, command.bucket)
+    case 'unmarkRestored':
+      return unmarkRestored(tx, command.manifests)
+    case 'trimKept':
+      return trimKept(tx, command)
+  }
+}

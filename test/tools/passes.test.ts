@@ -82,10 +82,10 @@ describe('the runner in a repository whose mocha is a fake', () => {
     })
   const recorded = (path = '.build/passes.jsonl'): Pass[] => [...readPasses(at(`repo/${path}`)).values()]
   // The part `stop` ends the runner as a power cut would, once another part has a pass.
-  const mocha = `const file = process.argv.at(-1)
+  const mocha = `const [file, runner] = [process.argv.at(-1), process.ppid]
     if (file.includes('stop')) setInterval(() => {
       if (!require('fs').existsSync('.build/passes.jsonl') || require('fs').statSync('.build/passes.jsonl').size === 0) return
-      process.kill(process.ppid, 'SIGKILL')
+      if (process.ppid === runner) process.kill(runner, 'SIGKILL')
       process.exit()
     }, 10)
     console.log('1 passing')

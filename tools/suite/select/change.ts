@@ -11,12 +11,14 @@ import { mutantShards, partOfShard } from './mutants.ts'
 
 /** A change gets this share of the seeds of a release. */
 const seedShare = 0.1
+/** An estimate of the time to load and optimize a cluster's code. */
+const warmUpSeconds = 15
 
 function newSeeds({ costs }: Inputs, scenario: Scenario, random: Prng): Part {
   const releaseSeconds = swarmParts(scenario, releaseSeeds[scenario]).map((part) => secondsOf(costs, part))
   const seeds = Math.ceil(releaseSeeds[scenario] * seedShare)
   const seconds = (releaseSeconds.reduce((sum, one) => sum + one, 0) * seeds) / releaseSeeds[scenario]
-  return { ...newSwarm(random, 'background', { scenario, seeds }), seconds: Math.ceil(seconds) }
+  return { ...newSwarm(random, 'background', { scenario, seeds }), seconds: warmUpSeconds + Math.ceil(seconds) }
 }
 
 /**

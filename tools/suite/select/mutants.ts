@@ -8,8 +8,8 @@ import { isIn, mutantPart, type Part } from '../part.ts'
 import type { Slice } from '../slices.ts'
 
 export const mutantShards: readonly Slice[] = Array.from({ length: 8 }, (_, i) => ({ index: i + 1, count: 8 }))
-/** A shard of about 70 mutants takes 200 s. */
-const secondsPerMutant = 4
+/** An estimate for a busy machine. */
+const secondsPerMutant = 6
 
 /** By the name, so that a new mutant moves no other one into a shard that has already passed. */
 export function isInShard({ name }: Mutant, { index, count }: Slice): boolean {

@@ -96,7 +96,10 @@ requires('minio').describe('long: a locked archive in MinIO', () => {
   })
 
   it('archive rule 7: restores the newest locked point with the exported key', async () => {
-    const { stdout, stderr } = await succeeds(site.restore(machine('new'), '--single').ended)
+    const { code, stdout, stderr } = await site.restore(machine('new'), '--single').ended
+    // It cannot tell the attacker's files from later points that are damaged.
+    expect(code, stderr).to.equal(6)
+    expect(stderr).to.include('All else is restored')
     expect(stdout).to.include(`restored point ${points[1]}`)
     expect(stderr).to.match(/skipped \d+ newer points/)
     await machine('new').startAsUnit()

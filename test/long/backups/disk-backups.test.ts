@@ -129,20 +129,22 @@ describe('long: backups of a secure cluster', () => {
   it('restores twice beside running storage nodes, without --seen, and skips a damaged backup', async () => {
     const { directory, listen } = cluster.node('m1')
     const master = ['--master-key-file', join(cluster.certificates, 'master.key')]
-    const restore = async (...flags: string[]): Promise<Ended> => {
+    const restore = async (code: number, ...flags: string[]): Promise<Ended> => {
       rmSync(directory, { recursive: true })
       const args = ['restore', '--from-disk', ...disks, '--data', directory, '--id', 'm1', '--listen', listen]
       const ended = await runCli([...args, ...master, ...flags])
-      expect(ended.code, ended.stderr).to.equal(0)
+      expect(ended.code, ended.stderr).to.equal(code)
       cluster.startNode('m1')
       await cluster.untilUp()
       expect(await cluster.ok(['cat', 'photos/cat'])).to.equal('a cat')
       await cluster.kill('m1')
       return ended
     }
-    const first = JSON.parse((await restore('--json')).stdout) as { file: string; clusterIncarnation: number }
+    const first = JSON.parse((await restore(0, '--json')).stdout) as { file: string; clusterIncarnation: number }
     damage(first.file)
-    const { stdout, stderr } = await restore()
+    // The disks show that the first restored cluster has run, and it has left no backup.
+    const { stdout, stderr } = await restore(6)
+    expect(stderr).to.include('the restore is incomplete')
     expect(stderr).to.include(`${first.file} was skipped`)
     expect(stdout).to.match(/^the backup is [\dms ]+ old: /)
     expect(Number(/restored as cluster \w+, incarnation (\d+)/.exec(stdout)?.[1])).to.be.above(first.clusterIncarnation)

@@ -151,7 +151,8 @@ describe('long: a rotation of the master key with holdfast server', () => {
           .to.include('master key is wrong')
           .and.include(oldCheck)
       const restored = await restore(key)
-      expect(restored.code, restored.stderr).to.equal(0)
+      // The disk may show changes after this backup, which makes the restore incomplete.
+      expect(restored.code, restored.stderr).to.equal(restored.stderr.includes('the restore is incomplete') ? 6 : 0)
       await a.start([])
       await until('the objects are readable', () => expectStored(a, 'photos', backups.get(name)!).then(() => true))
     })

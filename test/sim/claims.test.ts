@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import { nodeCrypto } from '../../src/drivers/system/crypto.ts'
 import { StoreError } from '../../src/model/errors.ts'
 import { claims } from '../../src/sim/claims/claims.ts'
-import type { FirstFault } from '../../src/sim/claims/plan.ts'
+import type { ClaimsPlan, FirstFault } from '../../src/sim/claims/plan.ts'
 import { type CommandResult, judgeResult } from '../../src/sim/claims/result.ts'
 import { ClaimsScenario } from '../../src/sim/claims/scenario.ts'
 import { turns } from '../../tools/turns.ts'
@@ -33,20 +33,23 @@ describe('sim: the rule for results', () => {
 describe('sim: claims', function () {
   this.timeout(120_000)
 
-  /** One round on three machines with two disks each. Resolves to its steps and counts. */
-  async function run(loss: string, percent: number, roomMiB: number, fault: FirstFault = 'none'): Promise<string> {
+  /** One round, by default on three machines with two disks each. Resolves to its steps and counts. */
+  async function run(loss: string, other: Partial<ClaimsPlan> = {}, fault: FirstFault = 'none'): Promise<string> {
     const round = { changes: 2, fault, waitMs: 0, claim: claims.find((claim) => claim.loss === loss)! }
-    const plan = { disks: [2, 2, 2], percent, roomMiB, backupMs: 3_600_000, rounds: [round] }
+    const plan = { disks: [2, 2, 2], percent: 65, roomMiB: 1000, backupMs: 3_600_000, rounds: [round], ...other }
     return (await new ClaimsScenario({ turns, seed: 1, chaosMs: 0, healMs: 0 }, nodeCrypto, plan).run()).plan
   }
 
-  it('gets an error from an export whose journal is old or damaged', async () => {
-    expect(await run('bare disks', 65, 1000)).to.match(/; 2 commands that admitted a loss, 1 tests of bare disks$/)
+  it('loses as many disks as status allows, and no object', async () => {
+    expect(await run('lost disks', { disks: [1, 1, 1] })).to.match(/dies, \S+ dies, disk replace .*; 1 tests of lost disks$/)
   })
 
-  it('gets an error from a revert whose own overwrite has taken the space of undo', async () => {
-    expect(await run('wrong overwrites', 90, 10)).to.match(
-      /; 1 commands that admitted a loss, 1 tests of wrong overwrites$/,
-    )
+  it('gets an error from an export whose journal is old or damaged', async () => {
+    expect(await run('bare disks')).to.match(/; 2 commands that admitted a loss, 1 tests of bare disks$/)
+  })
+
+  it('gets an error from a revert of objects that undo has given up for new ones', async () => {
+    const steps = await run('wrong deletes before new data', { percent: 90, roomMiB: 10 })
+    expect(steps).to.match(/; 1 commands that admitted a loss, 1 tests of wrong deletes before new data$/)
   })
 })

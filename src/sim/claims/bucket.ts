@@ -8,6 +8,8 @@ import type { Seeded } from '../world/seed.ts'
 import type { Testbed } from './testbed.ts'
 
 export const folders: readonly string[] = ['a/', 'b/', 'c/', 'd/', 'e/']
+/** Its objects are deleted at once. */
+export const scratchFolder = 'scratch/'
 /** Enough for a `MASS_DELETE` of the whole bucket. */
 const keys = folders.flatMap((folder) => Array.from({ length: 13 }, (_, at) => `${folder}${at}`))
 
@@ -65,6 +67,8 @@ export class JudgedBucket {
   async work(changes: number): Promise<void> {
     const present = await this.list()
     for (const key of keys) if (present[key] === undefined) await this.put(key)
+    const stray = Object.keys(present).filter((key) => key.startsWith(scratchFolder))
+    if (stray.length > 0) await this.remove(stray)
     for (let left = changes; left > 0; left--) await this.put(this.#random.pick(keys))
     await this.remove([this.#random.pick(keys)])
   }
@@ -88,7 +92,7 @@ export class JudgedBucket {
 
   /** Tells the model of a command that leads to `facts`. If it rejects, each key may or may not have changed. */
   change<T>(facts: Facts, command: () => Promise<T>): Promise<T> {
-    return this.#model.change(Object.fromEntries(keys.map((key) => [key, facts[key]])), command)
+    return this.#model.change({ ...Object.fromEntries(keys.map((key) => [key, undefined])), ...facts }, command)
   }
 
   /** Continues from what a restore or a failed revert has left. */

@@ -5,7 +5,7 @@ import { showDomainCounts } from '../../model/disks/tolerance.ts'
 import type { HealthCodeName } from '../../model/health-codes.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { keepOnlyDisks, loseMetadata, loseSite, survive } from './losses.ts'
-import { wrongDelete, wrongDeleteThenDisks, wrongOverwrite } from './mistakes.ts'
+import { wrongDelete, wrongDeleteThenDisks, wrongDeleteThenPuts, wrongOverwrite } from './mistakes.ts'
 import type { Testbed } from './testbed.ts'
 import type { Trial } from './trial.ts'
 
@@ -88,4 +88,5 @@ export const claims: readonly Claim[] = [
   { loss: 'lost metadata', needs: 'loseAndRestoreMetadata', promise: byJournal, test: loseMetadata },
   { loss: 'bare disks', needs: 'exportDisks', promise: byJournal, isHarmless: true, test: keepOnlyDisks },
   { loss: 'a lost site', needs: 'withRestoredSite', promise: line('the site'), test: loseSite },
+  { loss: 'wrong deletes before new data', needs: 'revert', promise: line('a wrong delete'), isHarmless: true, test: wrongDeleteThenPuts },
 ]

@@ -3,7 +3,7 @@
 import { limits } from '../../model/limits.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Facts } from '../archive/model.ts'
-import { folders } from './bucket.ts'
+import { folders, scratchFolder } from './bucket.ts'
 import { delay, type Trial } from './trial.ts'
 
 interface Mistake {
@@ -29,7 +29,7 @@ async function advisedTime(store: Store, bucket: string): Promise<number> {
 }
 
 function differenceOf(found: Facts, wanted: Facts): string | undefined {
-  const wrong = Object.keys({ ...found, ...wanted }).filter((key) => found[key] !== wanted[key])
+  const wrong = Object.keys({ ...found, ...wanted }).filter((key) => found[key] !== wanted[key] && !key.startsWith(scratchFolder))
   const [key] = wrong
   return key && `${wrong.length} keys differ: ${key} is ${found[key] ?? 'absent'}, not ${wanted[key] ?? 'absent'}`
 }
@@ -41,7 +41,7 @@ async function commitAndRevert(trial: Trial, mistake: Mistake): Promise<void> {
   const unexpected = bucket.compare(before)
   if (unexpected !== undefined) throw new Error(`before ${mistake.what}, ${unexpected}`)
   const prefix = random.chance(0.5) ? '' : random.pick(folders)
-  const keys = Object.keys(before).filter((key) => key.startsWith(prefix))
+  const keys = Object.keys(before).filter((key) => key.startsWith(prefix) && !key.startsWith(scratchFolder))
   if (keys.length === 0) return
   const beforeMs = await timeBefore(store, bucket.name)
   await mistake.commit(keys)
@@ -67,19 +67,31 @@ export function wrongDelete(trial: Trial): Promise<void> {
   })
 }
 
-/** Its own puts outrank what they replace, but only if they would fail otherwise. */
-export function wrongOverwrite(trial: Trial): Promise<void> {
-  const { bucket, status } = trial
+/** Puts outrank recent undo only if they would fail otherwise. A repair may take their room. */
+function hasRoomFor({ bucket, status }: Trial, keys: readonly string[]): boolean {
   const disks = status.nodes.flatMap((node) => node.disks).filter(({ state }) => state === 'ok')
   // A disk without room for the largest chunk counts as full.
   const roomBytes = Math.min(...disks.map(({ freeForNewBytes }) => freeForNewBytes)) - limits.chunkBytesMax
-  return commitAndRevert(trial, {
-    what: 'an overwrite',
-    commit: async (keys) => {
-      for (const key of keys) await bucket.put(key)
-    },
-    mayDisplace: ({ length }) => status.chunks.degraded > 0 || length * bucket.objectBytes > roomBytes,
-  })
+  return status.chunks.degraded === 0 && keys.length * bucket.objectBytes <= roomBytes
+}
+
+export function wrongOverwrite(trial: Trial): Promise<void> {
+  const commit = async (keys: readonly string[]): Promise<void> => {
+    for (const key of keys) await trial.bucket.put(key)
+  }
+  return commitAndRevert(trial, { what: 'an overwrite', commit, mayDisplace: (keys) => !hasRoomFor(trial, keys) })
+}
+
+/** Writers that nobody has stopped may take the space of undo, and the revert must then say so. */
+export function wrongDeleteThenPuts(trial: Trial): Promise<void> {
+  const { bucket } = trial
+  const commit = async (keys: readonly string[]): Promise<void> => {
+    await bucket.remove(keys)
+    const others = keys.map((_, at) => `${scratchFolder}${at}`)
+    for (const key of others) await bucket.put(key)
+    await bucket.remove(others)
+  }
+  return commitAndRevert(trial, { what: 'a delete', commit, mayDisplace: (keys) => !hasRoomFor(trial, keys) })
 }
 
 /** "Can lose" does not cover kept data, so the revert may fail. It must not put back an object that cannot be read. */

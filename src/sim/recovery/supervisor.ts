@@ -10,6 +10,7 @@ import { BackupDisk } from '../../server/backups/disk.ts'
 import type { MetaProcess } from '../../server/member/member.ts'
 import { serveNewestBackup } from '../../server/restore/other-machines.ts'
 import type { Client, Death } from '../../server/start/ports.ts'
+import { noDiskReason } from '../../storage/disks.ts'
 import { createStorageNode } from '../../storage/storage.ts'
 import { killProcess } from '../cluster/context.ts'
 import { masterKeyOnly, metaConfig } from '../cluster/meta-config.ts'
@@ -35,7 +36,7 @@ export interface ServerPlace {
 
 interface Child {
   readonly host: SimProcess
-  node?: { stop(): Promise<void>; ready(): boolean }
+  node?: { stop(): Promise<void>; ready(): boolean; notReady?(): string | undefined }
   stopped?: Promise<void>
 }
 
@@ -167,7 +168,10 @@ export class SimSupervisor implements MetaProcess {
     const client = {
       title: `storage node ${id}`,
       seeds: [] as string[],
-      isReady: async () => this.#children.get(name)?.node?.ready() === true,
+      isReady: async () => {
+        const node = this.#children.get(name)?.node
+        return node?.ready() === true || node?.notReady?.() === noDiskReason
+      },
       replace: (whileStopped?: () => Promise<void>) =>
         this.#stop(name)
           .then(whileStopped)

@@ -3,6 +3,7 @@
 import type { Mutant } from '../mutant.ts'
 import { archive } from './archive.ts'
 import { assertions } from './assertions.ts'
+import { claims } from './claims.ts'
 import { diskChanges } from './disk-changes.ts'
 import { exportRules } from './export.ts'
 import { marks } from './marks.ts'
@@ -16,6 +17,7 @@ import { wrongState } from './wrong-state.ts'
 export const recovery: readonly Mutant[] = [
   ...archive,
   ...assertions,
+  ...claims,
   ...diskChanges,
   ...exportRules,
   ...marks,

@@ -1,0 +1,20 @@
+/** Rules of 0.6.0, and a wrong count, that the judge of claims must detect. */
+
+import { type Finder, type Mutant, mutant } from '../mutant.ts'
+
+const judge: Finder = { by: 'test', file: 'test/sim/claims.test.js' }
+
+export const claims: readonly Mutant[] = [
+  mutant('claims: an export succeeds with an old or damaged journal', 'export/run/run.js', judge, [
+    ' && lacksNothing(this.coverage)',
+    '',
+  ]),
+  mutant('claims: a revert succeeds without what undo has given up', 'sdk/rewind/rewind.js', judge, [
+    'const isComplete = loss === undefined && ',
+    'const isComplete = ',
+  ]),
+  mutant('claims: status counts the last replica as spare', 'meta/control/status/data-tolerance.js', judge, [
+    'count[level]) - 1',
+    'count[level])',
+  ]),
+]

@@ -41,7 +41,9 @@ describe('sim: claims', function () {
   }
 
   it('loses as many disks as status allows, and no object', async () => {
-    expect(await run('lost disks', { disks: [1, 1, 1] })).to.match(/dies, \S+ dies, disk replace .*; 1 tests of lost disks$/)
+    expect(await run('lost disks', { disks: [1, 1, 1] })).to.match(
+      /dies, \S+ dies, disk replace .*; 1 tests of lost disks$/,
+    )
   })
 
   it('gets an error from an export whose journal is old or damaged', async () => {

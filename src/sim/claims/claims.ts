@@ -88,5 +88,11 @@ export const claims: readonly Claim[] = [
   { loss: 'lost metadata', needs: 'loseAndRestoreMetadata', promise: byJournal, test: loseMetadata },
   { loss: 'bare disks', needs: 'exportDisks', promise: byJournal, isHarmless: true, test: keepOnlyDisks },
   { loss: 'a lost site', needs: 'withRestoredSite', promise: line('the site'), test: loseSite },
-  { loss: 'wrong deletes before new data', needs: 'revert', promise: line('a wrong delete'), isHarmless: true, test: wrongDeleteThenPuts },
+  {
+    loss: 'wrong deletes before new data',
+    needs: 'revert',
+    promise: line('a wrong delete'),
+    isHarmless: true,
+    test: wrongDeleteThenPuts,
+  },
 ]

@@ -29,7 +29,9 @@ async function advisedTime(store: Store, bucket: string): Promise<number> {
 }
 
 function differenceOf(found: Facts, wanted: Facts): string | undefined {
-  const wrong = Object.keys({ ...found, ...wanted }).filter((key) => found[key] !== wanted[key] && !key.startsWith(scratchFolder))
+  const wrong = Object.keys({ ...found, ...wanted }).filter(
+    (key) => found[key] !== wanted[key] && !key.startsWith(scratchFolder),
+  )
   const [key] = wrong
   return key && `${wrong.length} keys differ: ${key} is ${found[key] ?? 'absent'}, not ${wanted[key] ?? 'absent'}`
 }

@@ -8,8 +8,6 @@ import type { Seeded } from '../world/seed.ts'
 import type { Testbed } from './testbed.ts'
 
 export const folders: readonly string[] = ['a/', 'b/', 'c/', 'd/', 'e/']
-/** Its objects are deleted at once. */
-export const scratchFolder = 'scratch/'
 /** Enough for a `MASS_DELETE` of the whole bucket. */
 const keys = folders.flatMap((folder) => Array.from({ length: 13 }, (_, at) => `${folder}${at}`))
 
@@ -38,7 +36,7 @@ export class JudgedBucket {
   }
 
   async create(): Promise<void> {
-    await this.#testbed.store.buckets.create(this.name)
+    for (const name of [this.name, `${this.name}-other`]) await this.#testbed.store.buckets.create(name)
     for (const key of keys) await this.put(key)
   }
 
@@ -63,12 +61,18 @@ export class JudgedBucket {
     await this.#model.change(Object.fromEntries(removed.map((key) => [key, undefined])), remove).catch(unlessRefused)
   }
 
+  /** Takes the space of this many objects in another bucket, and deletes them again. */
+  async writeElsewhere(count: number): Promise<void> {
+    const [{ store }, other] = [this.#testbed, `${this.name}-other`]
+    const targets = keys.slice(0, count).map((key) => ({ key }))
+    for (const { key } of targets) await store.put(other, key, this.#filler).catch(unlessRefused)
+    await store.remove(other, targets).catch(unlessRefused)
+  }
+
   /** Ordinary use. It also puts back what a failed revert has left out. */
   async work(changes: number): Promise<void> {
     const present = await this.list()
     for (const key of keys) if (present[key] === undefined) await this.put(key)
-    const stray = Object.keys(present).filter((key) => key.startsWith(scratchFolder))
-    if (stray.length > 0) await this.remove(stray)
     for (let left = changes; left > 0; left--) await this.put(this.#random.pick(keys))
     await this.remove([this.#random.pick(keys)])
   }
@@ -92,7 +96,7 @@ export class JudgedBucket {
 
   /** Tells the model of a command that leads to `facts`. If it rejects, each key may or may not have changed. */
   change<T>(facts: Facts, command: () => Promise<T>): Promise<T> {
-    return this.#model.change({ ...Object.fromEntries(keys.map((key) => [key, undefined])), ...facts }, command)
+    return this.#model.change(Object.fromEntries(keys.map((key) => [key, facts[key]])), command)
   }
 
   /** Continues from what a restore or a failed revert has left. */

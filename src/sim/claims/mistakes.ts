@@ -2,8 +2,9 @@
 
 import { limits } from '../../model/limits.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import { resolveTime } from '../../sdk/rewind/time.ts'
 import type { Facts } from '../archive/model.ts'
-import { folders, scratchFolder } from './bucket.ts'
+import { folders } from './bucket.ts'
 import { delay, type Trial } from './trial.ts'
 
 interface Mistake {
@@ -25,12 +26,13 @@ async function timeBefore(store: Store, bucket: string): Promise<number> {
 async function advisedTime(store: Store, bucket: string): Promise<number> {
   const { codes, notices } = await store.admin.status()
   const text = [...codes, ...notices].flatMap(({ code, summary }) => (code === 'MASS_DELETE' ? summary : [])).join()
-  return Date.parse(new RegExp(`holdfast revert ${bucket} --at ([\\dT:.-]+Z)`).exec(text)?.[1] ?? '') || 0
+  const at = new RegExp(`holdfast revert ${bucket} --at ([\\dT:.-]+Z)`).exec(text)?.[1]
+  return at === undefined ? 0 : resolveTime(at, Number.MAX_SAFE_INTEGER)
 }
 
 function differenceOf(found: Facts, wanted: Facts): string | undefined {
   const wrong = Object.keys({ ...found, ...wanted }).filter(
-    (key) => found[key] !== wanted[key] && !key.startsWith(scratchFolder),
+    (key) => found[key] !== wanted[key],
   )
   const [key] = wrong
   return key && `${wrong.length} keys differ: ${key} is ${found[key] ?? 'absent'}, not ${wanted[key] ?? 'absent'}`
@@ -43,7 +45,7 @@ async function commitAndRevert(trial: Trial, mistake: Mistake): Promise<void> {
   const unexpected = bucket.compare(before)
   if (unexpected !== undefined) throw new Error(`before ${mistake.what}, ${unexpected}`)
   const prefix = random.chance(0.5) ? '' : random.pick(folders)
-  const keys = Object.keys(before).filter((key) => key.startsWith(prefix) && !key.startsWith(scratchFolder))
+  const keys = Object.keys(before).filter((key) => key.startsWith(prefix))
   if (keys.length === 0) return
   const beforeMs = await timeBefore(store, bucket.name)
   await mistake.commit(keys)
@@ -89,9 +91,7 @@ export function wrongDeleteThenPuts(trial: Trial): Promise<void> {
   const { bucket } = trial
   const commit = async (keys: readonly string[]): Promise<void> => {
     await bucket.remove(keys)
-    const others = keys.map((_, at) => `${scratchFolder}${at}`)
-    for (const key of others) await bucket.put(key)
-    await bucket.remove(others)
+    await bucket.writeElsewhere(keys.length)
   }
   return commitAndRevert(trial, { what: 'a delete', commit, mayDisplace: (keys) => !hasRoomFor(trial, keys) })
 }

@@ -11,8 +11,8 @@ import { Seeded } from '../../../src/sim/world/seed.ts'
 import { RepeatedExport } from '../repeated-export.ts'
 import type { Context, Feature } from '../types.ts'
 
-/** The exports load all metadata four times, so they get only one turn in this many. */
-const exportEvery = 12
+/** A lost machine must be repaired, and the exports load all metadata four times. Each gets one turn in this many. */
+const costlyEvery = 24
 const outageExits: readonly number[] = [errorTable.UNAVAILABLE.exit, errorTable.NO_QUORUM.exit, errorTable.TIMEOUT.exit]
 
 export function claims({ cluster, tally, random }: Context): Feature {
@@ -56,11 +56,15 @@ export function claims({ cluster, tally, random }: Context): Feature {
     count: (one) => tally.count(one),
   })
   const { bucket } = judge
-  const ofExport = judge.claims.find(({ needs }) => needs === 'exportDisks') as Claim
-  const others = judge.claims.filter((claim) => claim !== ofExport)
+  const needing = (needs: Claim['needs']): Claim[] => judge.claims.filter((claim) => claim.needs === needs)
+  const [[ofExport], [ofMachine]] = [needing('exportDisks'), needing('loseMachines')] as [[Claim], [Claim]]
+  const cheap = needing('revert')
 
   async function step(): Promise<void> {
-    const claim = ++turn % exportEvery === 0 ? ofExport : (others[turn % others.length] as Claim)
+    // The first turn comes before the first restart, so a short run need not wait for one to end.
+    const costly = { 0: ofMachine, [costlyEvery - 1]: ofExport }[turn % costlyEvery]
+    const claim = costly ?? cheap[turn % cheap.length]!
+    turn++
     const test = async (): Promise<void> => {
       await cluster.attempt(`test the claim about ${claim.loss}`, async () => {
         await bucket.work(3)
@@ -69,7 +73,7 @@ export function claims({ cluster, tally, random }: Context): Feature {
       })
     }
     // A revert also runs during a restart. The others need a status that knows of every fault.
-    await (claim.needs === 'revert' ? test() : cluster.faults.run(test))
+    await (costly === undefined ? test() : cluster.faults.run(test))
   }
 
   return {

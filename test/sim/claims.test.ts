@@ -46,6 +46,15 @@ describe('sim: claims', function () {
     )
   })
 
+  it('reverts a whole mass delete while a dead disk waits for room', async () => {
+    expect(await run('wrong deletes', { roomMiB: 14 }, 'disk')).to.match(/revert kept\/, .*; 1 tests of wrong deletes$/)
+  })
+
+  it('reverts a whole overwrite on filesystems that are 72 % full', async () => {
+    const steps = await run('wrong overwrites', { percent: 72, roomMiB: 28 })
+    expect(steps).to.match(/revert kept\/; 1 tests of wrong overwrites$/)
+  })
+
   it('gets an error from an export whose journal is old or damaged', async () => {
     expect(await run('bare disks')).to.match(/; 2 commands that admitted a loss, 1 tests of bare disks$/)
   })

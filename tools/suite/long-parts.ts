@@ -59,6 +59,7 @@ export const releaseSeeds: Readonly<Record<Scenario, number>> = {
   roll: 50,
   archive: 50,
   undo: 30,
+  claims: 54,
 }
 export const scenarios = Object.keys(releaseSeeds) as readonly Scenario[]
 

@@ -85,6 +85,7 @@ export type Scenario =
   | 'roll'
   | 'archive'
   | 'undo'
+  | 'claims'
 
 export interface Swarm {
   readonly scenario: Scenario

@@ -31,9 +31,7 @@ async function advisedTime(store: Store, bucket: string): Promise<number> {
 }
 
 function differenceOf(found: Facts, wanted: Facts): string | undefined {
-  const wrong = Object.keys({ ...found, ...wanted }).filter(
-    (key) => found[key] !== wanted[key],
-  )
+  const wrong = Object.keys({ ...found, ...wanted }).filter((key) => found[key] !== wanted[key])
   const [key] = wrong
   return key && `${wrong.length} keys differ: ${key} is ${found[key] ?? 'absent'}, not ${wanted[key] ?? 'absent'}`
 }
@@ -73,7 +71,8 @@ export function wrongDelete(trial: Trial): Promise<void> {
 
 /** Puts outrank recent undo only if they would fail otherwise. A repair may take their room. */
 function hasRoomFor({ bucket, status }: Trial, keys: readonly string[]): boolean {
-  const disks = status.nodes.flatMap((node) => node.disks).filter(({ state }) => state === 'ok')
+  const nodes = status.nodes.filter(({ mode }) => mode !== 'decommissioned')
+  const disks = nodes.flatMap((node) => node.disks).filter(({ state }) => state === 'ok')
   // A disk without room for the largest chunk counts as full.
   const roomBytes = Math.min(...disks.map(({ freeForNewBytes }) => freeForNewBytes)) - limits.chunkBytesMax
   return status.chunks.degraded === 0 && keys.length * bucket.objectBytes <= roomBytes

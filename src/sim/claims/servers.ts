@@ -107,11 +107,13 @@ export class Servers implements Testbed {
     const dead = this.#running.flatMap(({ disks }) => disks.flatMap((disk) => (disk.isDead ? disk.directory.path : [])))
     const off = [...this.#off].map(({ name }) => name)
     return this.until('status shows the fault', ({ nodes }) =>
-      nodes.every(({ machine, health, disks }) =>
-        off.includes(machine)
-          ? health === 'down'
-          : disks.every(({ path, state }) => state !== 'ok' || !dead.includes(path)),
-      ),
+      nodes
+        .filter(({ mode }) => mode !== 'decommissioned')
+        .every(({ machine, health, disks }) =>
+          off.includes(machine)
+            ? health === 'down'
+            : disks.every(({ path, state }) => state !== 'ok' || !dead.includes(path)),
+        ),
     )
   }
 

@@ -4,7 +4,26 @@ import { type Finder, type Mutant, mutant } from '../mutant.ts'
 
 const judge: Finder = { by: 'test', file: 'test/sim/claims.test.js' }
 
+const allReplicasStay = mutant('kept data keeps every replica', 'meta/control/undo/spare-replicas.js', judge, [
+  'context.version < keptChunksVersion',
+  'true',
+])
+
 export const claims: readonly Mutant[] = [
+  {
+    ...mutant('claims: undo yields to every repair', 'meta/control/space/pressure.js', judge, [
+      'isLastCopy || putFails',
+      'repairLacksSpace || putFails',
+    ]),
+    also: allReplicasStay,
+  },
+  {
+    ...mutant('claims: undo yields to every write above 70 %', 'meta/control/undo/undo-space.js', judge, [
+      'takesRecent: false, isRoutine: true',
+      'takesRecent: true',
+    ]),
+    also: allReplicasStay,
+  },
   mutant('claims: an export succeeds with an old or damaged journal', 'export/run/run.js', judge, [
     ' && lacksNothing(this.coverage)',
     '',

@@ -1,5 +1,5 @@
 /**
- * What the journal and the mark cost: small S3 puts on `holdfast server` at cluster version 5, against version 4.
+ * What the journal and the mark cost: small S3 puts on `holdfast server` at the newest cluster version, against version 4.
  *
  * Usage: npm run bench -- journal --before CHECKOUT [--part single,three] [--flight 1,64] [--rounds 9] [--seconds 2] [--warm 15]
  * CHECKOUT is a build of release 0.4. bench/README.md describes the method.
@@ -37,7 +37,7 @@ const flights = countsOf('--flight', values.flight)
 const rounds = countOf('--rounds', values.rounds)
 const seconds = countOf('--seconds', values.seconds)
 const warmSeconds = countOf('--warm', values.warm)
-const stores = ['release 0.4', 'version 4', 'version 5'] as const
+const stores = ['release 0.4', 'version 4', 'newest version'] as const
 
 interface Cluster {
   readonly client: Client
@@ -84,7 +84,7 @@ async function startCluster(root: string, store: (typeof stores)[number], machin
   for (const name of names) daemons.start(name, bin, ['server', '--data', join(root, name)])
   const gateways = await Promise.all(names.map((name) => untilReady(daemons, name)))
   await untilHealthy(daemons, first, machines)
-  if (store === 'version 5') await daemons.run(bin, ['upgrade', '--yes', '--dir', first])
+  if (store === 'newest version') await daemons.run(bin, ['upgrade', '--yes', '--dir', first])
   const endpoints = gateways.map(({ endpoint }) => new URL(endpoint).host)
   const client = new Client({ ...(await untilReady(daemons, 'm1')), endpoints })
   await client.makeBucket()

@@ -100,3 +100,6 @@ export function isLoopbackHost(host: string): boolean {
 export function isBeyondLoopback(address: string): boolean {
   return !/^(localhost\.?|(\[::ffff:)?127(\.\d+){1,3}\]?|\[[0:]+1\]):\d+$/i.test(address)
 }
+
+/** A process reports PORT_IN_USE with these words. Its parent has only them, because other failures have the same exit code. */
+export const portTaken = 'the port is taken'

@@ -8,7 +8,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http2'
 import { logVerbosity, Server, ServerCredentials, setLogVerbosity } from '@grpc/grpc-js'
-import { parseListenAddress } from '../../model/address.ts'
+import { parseListenAddress, portTaken } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Log } from '../../ports/log.ts'
@@ -68,13 +68,9 @@ const identity = (bytes: Buffer): Buffer => bytes
 
 function bindError(error: Error, address: string): StoreError {
   if (error.message.includes('EADDRINUSE')) {
-    return new StoreError(
-      'PORT_IN_USE',
-      `listen on ${address}: the port is taken; stop what uses it or choose another`,
-      {
-        cause: error,
-      },
-    )
+    return new StoreError('PORT_IN_USE', `listen on ${address}: ${portTaken}; stop what uses it or choose another`, {
+      cause: error,
+    })
   }
   const reason = /listen ([A-Z]+)/.exec(error.message)?.[1] ?? error.message.split('\n')[0]
   return new StoreError('USAGE', `listen on ${address}: ${reason}; give an address of this machine`, { cause: error })

@@ -2,6 +2,7 @@
 
 import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http'
 import type { AddressInfo, Server as Listener, Socket } from 'node:net'
+import { portTaken } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 
 const requestMsDefault = 10_000
@@ -50,7 +51,7 @@ export async function listenHttp(
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
       const taken = error.code === 'EADDRINUSE'
-      const why = taken ? `the port is taken${whenTaken}` : String(error.code)
+      const why = taken ? `${portTaken}${whenTaken}` : String(error.code)
       const message = `listen on ${host}:${port} for ${purpose}: ${why}`
       reject(new StoreError(taken ? 'PORT_IN_USE' : 'USAGE', message, { cause: error }))
     })

@@ -1,9 +1,8 @@
 /** Gives the errors of LevelDB their codes. */
 
+import { corruptStoreAdvice } from '../../model/disks/advice.ts'
 import { StoreError } from '../../model/errors.ts'
 import { Damage } from './check.ts'
-
-const corruptAdvice = 'restore the directory or replace it'
 
 function saysFull(reason: string): boolean {
   return /no space left|disk quota exceeded/i.test(reason)
@@ -17,7 +16,7 @@ export async function guard<T>(doing: string, work: () => Promise<T>): Promise<T
     const cause = error instanceof Error ? (error.cause ?? error) : error
     const reason = cause instanceof Error ? cause.message : String(cause)
     if (reason.startsWith('Corruption') || error instanceof Damage) {
-      throw new StoreError('CORRUPT', `${doing}: ${reason}; ${corruptAdvice}`, { cause: error })
+      throw new StoreError('CORRUPT', `${doing}: ${reason}${corruptStoreAdvice}`, { cause: error })
     }
     throw new StoreError(saysFull(reason) ? 'NO_SPACE' : 'IO', `${doing}: ${reason}`, { cause: error })
   }
@@ -37,7 +36,7 @@ export function openError(error: unknown, name: string, location: string): Store
     )
   }
   if (code === 'LEVEL_CORRUPTION') {
-    return new StoreError('CORRUPT', `open store ${name} in ${location}: ${reason}; ${corruptAdvice}`, {
+    return new StoreError('CORRUPT', `open store ${name} in ${location}: ${reason}${corruptStoreAdvice}`, {
       cause: error,
     })
   }

@@ -6,7 +6,7 @@
 
 import { processClock } from '../../drivers/system/clock.ts'
 import { StartTime } from './start-time.ts'
-import { adminPortOffset } from '../../model/address.ts'
+import { adminPortOffset, portTaken } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
@@ -121,8 +121,7 @@ export class LocalGateway {
       if (await becomesReady(child, port, signal)) return { child, port, grpc }
       await this.#supervisor.stop(child)
       const failure = startFailureOf(child)
-      if (attempt === portTries || !failure.includes('the port is taken'))
-        throw new StoreError('UNAVAILABLE', `it ${failure}`)
+      if (attempt === portTries || !failure.includes(portTaken)) throw new StoreError('UNAVAILABLE', `it ${failure}`)
       taken.add(port)
     }
   }

@@ -6,6 +6,7 @@
  */
 
 import type { DiskIdentity } from '../../core/chunk/identity.ts'
+import { BackupDamage } from '../../core/meta/schema/backup-format.ts'
 import type { SumInto } from '../../core/object/sums.ts'
 import { headroomOf, reserveOf } from '../../model/disks/reserve.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -104,7 +105,7 @@ export class BackupDisk {
   async verify(backup: StoredBackup, onPiece?: (piece: Uint8Array) => void): Promise<BackupSummary> {
     const summary = await verifyBytes(this.#env.hasher, this.io.read(backup.name), onPiece)
     if (newestFirst(summary, backup) === 0) return summary
-    throw new StoreError('CORRUPT', `read the backup: it was renamed from ${backupNameOf(summary)}`)
+    throw new BackupDamage(`it was renamed from ${backupNameOf(summary)}`)
   }
 
   /** Stores a backup of the cluster durably. Throws NO_SPACE before it would take the space of the journal and the index. */

@@ -17,6 +17,7 @@ import { findingOf, isDamage } from '../../meta/recovery/recover-damaged.ts'
 import { corruptionMarkFile, refuseCorruptState } from '../../meta/state/corruption-check.ts'
 import { currentState, pointerFile, stateName, storeName } from '../../meta/state/machine.ts'
 import type { NodeStores } from '../../meta/wal/backend.ts'
+import { corruptStoreAdvice } from '../../model/disks/advice.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { BackupDisk } from '../backups/disk.ts'
 import { rebuildState } from './rebuild-state.ts'
@@ -52,7 +53,7 @@ export interface Found {
 export function orDamage<T extends object | undefined>(work: Promise<T>): Promise<T | string> {
   return work.catch((error: unknown) => {
     if (!isDamage(error)) throw error
-    return findingOf(error).replace('; restore the directory or replace it', '')
+    return findingOf(error).replace(corruptStoreAdvice, '')
   })
 }
 

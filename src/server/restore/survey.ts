@@ -1,5 +1,8 @@
 /** Lists the backups and journals on data disks. It only reads, so a storage node may be using them. */
 
+import { BackupDamage } from '../../core/meta/schema/backup-format.ts'
+import { withoutLostAdvice } from '../../meta/wal/format.ts'
+import { corruptStoreAdvice } from '../../model/disks/advice.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { BackupDisk, StoredBackup } from '../backups/disk.ts'
 import { newestFirst } from '../backups/names.ts'
@@ -23,7 +26,8 @@ export interface Survey {
 export function faultOf(error: unknown): string {
   const { code, message } = asStoreError(error, doing)
   if (['INCOMPATIBLE_VERSION', 'LOCKED', 'NO_SPACE', 'CANCELLED'].includes(code)) throw error
-  return message.replace(/^read the backup: |[:;] (use another one|remove this|restore the directory).*$/g, '')
+  if (error instanceof BackupDamage) return error.problem
+  return withoutLostAdvice(message).replace(corruptStoreAdvice, '')
 }
 
 /** Throws INCOMPATIBLE_VERSION if a newer release wrote a disk. `mayLackIdentity`: the caller knows that each is a disk. */

@@ -10,6 +10,16 @@ import { type Frame, FrameReader, FrameWriter } from '../../backup/frames.ts'
 import type { SumInto } from '../../object/sums.ts'
 import { hexId } from './records.ts'
 
+export class BackupDamage extends StoreError {
+  /** Without the advice, for a caller that tries other backups itself. */
+  readonly problem: string
+
+  constructor(problem: string, advice = '') {
+    super('CORRUPT', `read the backup: ${problem}${advice}`)
+    this.problem = problem
+  }
+}
+
 const formatVersion = 1
 /** As long as a checksum, because it serves as the first frame's previous checksum. */
 const magic: Uint8Array = utf8('HFBACKUP')
@@ -101,7 +111,7 @@ export class BackupReader {
     if (this.#ended && bytes.length > 0) throw this.#damaged('unexpected data after its end')
     frames.push(bytes)
     if (frames.magic !== undefined && !beginsAsBackup(frames.magic)) {
-      throw new StoreError('CORRUPT', 'read the backup: not a backup file: use a file created by "holdfast backup"')
+      throw new BackupDamage('not a backup file', ': use a file created by "holdfast backup"')
     }
     const parts: BackupPart[] = []
     try {
@@ -116,9 +126,9 @@ export class BackupReader {
   finish(): void {
     if (this.#ended && !this.#frames.hasRest) return
     if (this.#ended) throw this.#damaged('unexpected data after its end')
-    throw new StoreError(
-      'CORRUPT',
-      `read the backup: it ends early, after ${this.#frames.pushedBytes} bytes: it was cut off; use another one`,
+    throw new BackupDamage(
+      `it ends early, after ${this.#frames.pushedBytes} bytes: it was cut off`,
+      '; use another one',
     )
   }
 
@@ -158,9 +168,6 @@ export class BackupReader {
   }
 
   #damaged(why: string): StoreError {
-    return new StoreError(
-      'CORRUPT',
-      `read the backup: it is damaged near byte ${this.#frames.offset}: ${why}: use another one`,
-    )
+    return new BackupDamage(`it is damaged near byte ${this.#frames.offset}: ${why}`, ': use another one')
   }
 }

@@ -2,6 +2,7 @@
 
 import { Backoff } from '../../../base/backoff.ts'
 import type { SourceEntry } from '../../../core/migration/versions.ts'
+import { S3Failure } from '../../../core/s3/client/failure.ts'
 import { asStoreError, type ErrorCode, type StoreError } from '../../../model/errors.ts'
 import { sleep } from '../../../sdk/call/scope.ts'
 import type { JobEnv } from '../../jobs/types.ts'
@@ -25,8 +26,10 @@ const backoffLimits = { firstMs: 500, maxMs: 10_000 }
 /** This cluster refuses one version with these. Any other error may have an unknown outcome, and must end the session. */
 const refusals: readonly ErrorCode[] = ['INVALID_ARGUMENT', 'CONDITION_FAILED', 'CONFLICT']
 
-function reasonOf({ code, message }: StoreError): string {
-  const needsKey = code === 'INVALID_ARGUMENT' && /Server.?Side.?Encryption|customer|answered 400$/i.test(message)
+function reasonOf({ code, message, cause }: StoreError): string {
+  // The answer to a HEAD request has no body.
+  const isBare = cause instanceof S3Failure && cause.status === 400 && cause.s3Code === ''
+  const needsKey = code === 'INVALID_ARGUMENT' && (isBare || /Server.?Side.?Encryption|customer/i.test(message))
   return needsKey ? `it seems to be encrypted with a customer key (SSE-C): ${message}` : message
 }
 

@@ -25,6 +25,30 @@ describe('controllers: findings of the status', () => {
     await world.advance(2500)
   }
 
+  it('gives the cause and the next step as fields, also if a reason reads like advice', async () => {
+    Object.assign(world.node(1), { state: 'failed', reason: 'probing: remove me' })
+    await world.advance(1000)
+    const found = (await world.control.status()).codes.find(({ code }) => code === 'DISK_FAILED')
+    expect(found?.cause).to.equal('a disk has failed: disk 1 of s1: probing: remove me')
+    expect(found?.next).to.match(/^fix the cause and restart the node/)
+    expect(found?.summary).to.equal(`failed: disk 1 of s1: probing: remove me; ${found?.next}`)
+  })
+
+  it('gives full disks the advice for what holds the space, even if a reason has the words of the usual advice', async () => {
+    const reason = 'add disks or remove objects'
+    for (const node of world.nodes) Object.assign(node, { reason, usedBytes: node.capacityBytes, freeForNewBytes: 0 })
+    world.resign()
+    world.incarnation = 2
+    await world.propose({ kind: 'recovered', incarnation: 2 })
+    world.back()
+    for (const node of world.nodes) node.attach()
+    await world.advance(5000)
+    const found = (await world.control.status()).codes.find(({ code }) => code === 'PUTS_REFUSED')
+    expect(found?.cause).to.include(reason)
+    expect(found?.next).to.match(/^deletes are held/)
+    expect(found?.summary).to.equal(`${found?.cause}; ${found?.next}`)
+  })
+
   it('names an address that several nodes advertise, also for older nodes, until it is corrected', async () => {
     for (const number of [2, 3]) await reattach(number, { addresses: ['s1:1'], machine: '' })
     expect((await world.control.status()).verdict).to.equal('degraded')

@@ -429,29 +429,11 @@ describe('disk health', () => {
       world.extents.files.delete(extent)
       await pass(world.clock, 11_000)
       await turns(30)
-      expect(disk.status().state).equal('read-only')
+      expect(disk.status()).include({ state: 'read-only', holdsRemovedFiles: true })
       expect(disk.status().reason).match(new RegExp(`extent ${extent} was removed`))
       expect(await codeOf(put(disk, 2, large))).equal('DISK_FAILED')
       await disk.close()
     })
-
-    for (const isReadOnly of [false, true]) {
-      it(`reports that a restart would lose removed files of a ${isReadOnly ? 'read-only' : 'writable'} disk`, async () => {
-        const { device, disk, world } = await start()
-        await put(disk, 1, large)
-        if (isReadOnly) {
-          device.fail('write', system('EROFS'))
-          await codeOf(put(disk, 2, large))
-        }
-        expect(disk.status()).include({ state: isReadOnly ? 'read-only' : 'ok', holdsRemovedFiles: false })
-        const [extent = 0] = await world.extents.list()
-        world.extents.files.delete(extent)
-        await pass(world.clock, 31_000)
-        await turns(30)
-        expect(disk.status()).include({ state: 'read-only', holdsRemovedFiles: true })
-        await disk.close()
-      })
-    }
 
     it('detects that the active extent file was replaced by an older copy', async () => {
       const { disk, world } = await start()

@@ -46,6 +46,18 @@ describe('a read-only disk', () => {
     await disk.close()
   })
 
+  it('reports that a restart would lose an extent that was removed later', async () => {
+    const world = new DiskWorld()
+    const disk = await readOnlyDisk(world)
+    await world.pass(25_000)
+    expect(disk.status().holdsRemovedFiles).to.equal(false)
+    world.extents.files.delete(1)
+    await world.pass(25_000)
+    expect(disk.status()).to.include({ state: 'read-only', holdsRemovedFiles: true })
+    expect(await get(disk, 4)).to.deep.equal(content(4, large))
+    await disk.close()
+  })
+
   it('fails when its directory no longer holds the disk', async () => {
     const world = new DiskWorld()
     const disk = await readOnlyDisk(world)

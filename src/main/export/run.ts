@@ -17,7 +17,7 @@ import { exportEnv, scratchStores } from './drivers.ts'
 import { checkHoldsNoSource, makeScratch, outsideOf } from './places.ts'
 import { lossOf, originLine, printJson, printText, type Result } from './report.ts'
 import { checkSource, type Opening, type OpenMetadata } from './sources.ts'
-import { DirectoryTarget } from './target/directory.ts'
+import { DirectoryTarget, TargetError } from './target/directory.ts'
 import { gapsOfEarlierRuns, knownIndexOf, standingOf } from './target/earlier-runs.ts'
 import { checkContinues, ownNames, readMarker } from './target/layout.ts'
 import type { Name } from './target/list.ts'
@@ -103,7 +103,7 @@ async function exportAll(wanted: readonly string[], flags: ExportFlags, session:
 
 /** The target's own errors name the target, so any other lack of space is that of the scratch folder. */
 function explained(error: unknown, flags: ExportFlags): unknown {
-  if (!isStoreError(error) || error.code !== 'NO_SPACE' || error.message.startsWith('write into')) return error
+  if (!isStoreError(error) || error.code !== 'NO_SPACE' || error instanceof TargetError) return error
   const problem = `${quote(flags.scratch ?? tmpdir())} has no space for a temporary copy of the metadata`
   return new StoreError('NO_SPACE', `${problem}: give --scratch another directory`, { cause: error })
 }

@@ -60,6 +60,6 @@ export const wrongState: readonly Mutant[] = [
     'state check rule 5: one comparison replaces a member',
     'server/check/state-checker.js',
     { by: 'cluster', recovery: true },
-    ['if (wasOutvoted)', 'if (true)'],
+    ['if (wasOutvoted(record))', 'if (true)'],
   ),
 ]

@@ -316,11 +316,14 @@ export class DirectoryTarget implements ExportTarget {
   }
 }
 
+/** A write into the target has failed. */
+export class TargetError extends StoreError {}
+
 function targetError(error: unknown, root: string): StoreError {
   const failure = fileError(error, `write into ${quotePath(root)}`)
   if (failure === error) return failure
   const advice = failure.code === 'NO_SPACE' ? 'Free some space' : 'Check that directory'
-  return new StoreError(failure.code, `${failure.message}. ${advice}, and repeat the command to continue`, {
+  return new TargetError(failure.code, `${failure.message}. ${advice}, and repeat the command to continue`, {
     cause: error,
   })
 }

@@ -3,7 +3,7 @@
  * finding, and a restored backup may list versions whose chunks were deleted since.
  */
 
-import type { ChunkRecord } from '../../core/meta/schema/records.ts'
+import type { ChunkRecord, ObjectRecord } from '../../core/meta/schema/records.ts'
 import { readStripe } from '../../core/meta/stripes/read.ts'
 import { findKept } from '../../core/meta/undo/read.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -18,6 +18,9 @@ import { requireLeader } from '../rpc/propose.ts'
 
 /** Up to this many chunk records are read synchronously. */
 const chunksAtOnce = 4
+/** For one page of a plan, so that large objects cannot make it time out. */
+const plannedChunksMax = 16_384
+const versionsPerTurn = 64
 
 function isReadable({ control, machine }: HandlerDeps, chunk: ChunkRecord | undefined): boolean {
   const hasReplica = (one: ChunkRecord | undefined): boolean =>
@@ -27,21 +30,47 @@ function isReadable({ control, machine }: HandlerDeps, chunk: ChunkRecord | unde
   return stripe !== undefined && stripe.members.filter((member) => hasReplica(member.chunk)).length >= stripe.k
 }
 
-export async function requireReadable(deps: HandlerDeps, copy: holdfast.v1.CopyObject, caller: Caller): Promise<void> {
+async function hasAllChunks(deps: HandlerDeps, object: ObjectRecord, caller: Caller): Promise<boolean> {
   const { points, queries } = deps.machine
-  requireVersion(undoVersion, deps.machine.cluster()?.version)
-  requireLeader(deps)
-  await caller.wait(deps.control.loadedLeader())
-  const object = findKept(points.records, copy.fromBucket, copy.fromKey, copy.fromVersionId)?.object
-  // `apply` refuses a version that is gone.
-  if (object === undefined) return
   for (let page = 0; page * limits.pageChunksMax < object.chunks; page++) {
     caller.check()
     const ids = (points.page(object.manifest, page) ?? (await queries.page(object.manifest, page)))?.map(({ id }) => id)
     const chunks = ids && (ids.length <= chunksAtOnce ? ids.map((id) => points.chunk(id)) : await queries.chunks(ids))
-    if (chunks?.every((chunk) => isReadable(deps, chunk)) === true) continue
-    const advice = 'repeat this when all disks are up and checked, or get it from an archive'
-    const problem = `the kept version of ${quote(`${copy.fromBucket}/${copy.fromKey}`)} has a chunk without a replica`
-    throw new StoreError('DATA_LOST', `${problem}: ${advice}`, { outcome: 'definite' })
+    if (chunks?.every((chunk) => isReadable(deps, chunk)) !== true) return false
   }
+  return true
+}
+
+export async function requireReadable(deps: HandlerDeps, copy: holdfast.v1.CopyObject, caller: Caller): Promise<void> {
+  requireVersion(undoVersion, deps.machine.cluster()?.version)
+  requireLeader(deps)
+  await caller.wait(deps.control.loadedLeader())
+  const object = findKept(deps.machine.points.records, copy.fromBucket, copy.fromKey, copy.fromVersionId)?.object
+  // `apply` refuses a version that is gone.
+  if (object === undefined || (await hasAllChunks(deps, object, caller))) return
+  const advice = 'repeat this when all disks are up and checked, or get it from an archive'
+  const problem = `the kept version of ${quote(`${copy.fromBucket}/${copy.fromKey}`)} has a chunk without a replica`
+  throw new StoreError('DATA_LOST', `${problem}: ${advice}`, { outcome: 'definite' })
+}
+
+/** For a plan: the positions of the listed kept versions of that time that a restore would refuse. */
+export async function findUnreadable(
+  deps: HandlerDeps,
+  { bucket, lossQuery }: holdfast.v1.ListVersionsRequest,
+  entries: readonly holdfast.v1.ObjectEntry.$Properties[],
+  caller: Caller,
+): Promise<number[]> {
+  if (lossQuery?.checksChunks !== true) return []
+  const { context } = await caller.wait(deps.control.loadedLeader())
+  const found: number[] = []
+  let [budget, checked] = [plannedChunksMax, 0]
+  for (const [position, { key, versionId, modifiedMs, removedMs }] of entries.entries()) {
+    if ((modifiedMs ?? 0) > lossQuery.atMs || (removedMs ?? 0) <= lossQuery.atMs) continue
+    const object = findKept(deps.machine.points.records, bucket, key ?? '', versionId ?? '')?.object
+    if (object === undefined || object.chunks > budget) continue
+    budget -= object.chunks
+    if (!(await hasAllChunks(deps, object, caller))) found.push(position)
+    if (++checked % versionsPerTurn === 0) await context.turn()
+  }
+  return found
 }

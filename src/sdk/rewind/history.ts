@@ -26,6 +26,8 @@ export interface KeyHistory {
   readonly past: Listed | undefined
   /** Why the versions do not tell. */
   readonly unknown: string | undefined
+  /** With `checksChunks`: `past` is a kept version that lacks a chunk. */
+  readonly isUnreadable: boolean
 }
 
 interface Histories {
@@ -53,6 +55,7 @@ class KeyScan {
   #found: { readonly past?: Listed; readonly unknown?: string } | undefined
   #hasLater = false
   #hasLaterNull = false
+  #isUnreadable = false
 
   constructor(key: string, point: RewindPoint) {
     this.key = key
@@ -64,7 +67,7 @@ class KeyScan {
     return this.#latest !== undefined && this.#found !== undefined
   }
 
-  add(version: Listed, nowMs: number): void {
+  add(version: Listed, nowMs: number, isUnreadable: boolean): void {
     const { atMs } = this.#point
     const { modifiedMs, replacedMs, removedMs } = version
     if (removedMs === 0) this.#latest ??= version
@@ -76,6 +79,7 @@ class KeyScan {
       this.#hasLaterNull ||= version.versionId === nullVersionId
     } else if (replacedMs !== 0 && replacedMs <= atMs) this.#found = { unknown: 'its version of that time was removed' }
     else this.#found = version.isDeleteMarker || version.isPrefix ? {} : { past: version }
+    if (this.#found?.past === version) this.#isUnreadable = isUnreadable
   }
 
   history(horizonMs: number): KeyHistory {
@@ -83,7 +87,7 @@ class KeyScan {
     // A version that becomes the latest again gets a new native version.
     const changedIndex = latest?.version ?? this.#removedIndex
     const unknown = this.#found === undefined ? this.#gap(horizonMs) : this.#found.unknown
-    return { key: this.key, latest, changedIndex, past: this.#found?.past, unknown }
+    return { key: this.key, latest, changedIndex, past: this.#found?.past, unknown, isUnreadable: this.#isUnreadable }
   }
 
   /** Why a key without a version of that time may have had one. */
@@ -99,11 +103,11 @@ class KeyScan {
 export async function readHistories(
   meta: MetaCaller,
   point: RewindPoint,
-  { after, limit, delimiter }: PageOptions,
+  { after, limit, delimiter, checksChunks = false }: PageOptions & { readonly checksChunks?: boolean | undefined },
   call: Call,
 ): Promise<Histories> {
   const { bucket, prefix, atMs, exact = false, keptOf: withKeptOf = 0 } = point
-  const undo = { withKeptOf, lossQuery: { atMs, exact } }
+  const undo = { withKeptOf, lossQuery: { atMs, exact, checksChunks } }
   const read = (options: PageOptions, afterVersionId = ''): Promise<holdfast.v1.ListVersionsReply> => {
     const request = { ...pageRequest(bucket, { prefix, delimiter, ...options }), afterVersionId, ...undo }
     return meta.call('listVersions', request, { ...call, attemptMs: listMs })
@@ -113,10 +117,10 @@ export async function readHistories(
   let next = exact ? undefined : page.next || undefined
   const scans: KeyScan[] = []
   let last: KeyScan | undefined
-  for (const entry of page.entries) {
+  for (const [position, entry] of page.entries.entries()) {
     if (exact && entry.key !== prefix) break
     if (last?.key !== entry.key) scans.push((last = new KeyScan(entry.key, point)))
-    last.add(entry, page.timeMs)
+    last.add(entry, page.timeMs, page.unreadable.includes(position))
   }
   while (last?.isSettled === false && page.next === last.key) {
     if (scans.length > 1) {
@@ -126,7 +130,8 @@ export async function readHistories(
       break
     }
     page = await read({ after: page.next }, page.nextVersionId)
-    for (const entry of page.entries) if (entry.key === last.key) last.add(entry, page.timeMs)
+    for (const [position, entry] of page.entries.entries())
+      if (entry.key === last.key) last.add(entry, page.timeMs, page.unreadable.includes(position))
   }
   const { horizonMs } = page
   const keys = scans.map((scan) => scan.history(horizonMs))

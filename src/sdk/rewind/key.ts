@@ -105,7 +105,9 @@ export async function planKey(context: KeyContext, history: KeyHistory): Promise
   const hasChanged = history.changedIndex > context.point.skipAfter
   if (past !== undefined) {
     if (past === latest || (latest !== undefined && (await isCopy(context, latest, past)))) return undefined
-    return hasChanged ? { action: 'changed' } : restore(context, latest, past)
+    if (hasChanged) return { action: 'changed' }
+    if (!history.isUnreadable) return restore(context, latest, past)
+    return { action: 'failed', code: 'DATA_LOST', note: 'its kept version has a chunk without a replica' }
   }
   if (latest === undefined || latest.isDeleteMarker) return undefined
   if (context.deleteNewer !== true) return { action: 'newer' }

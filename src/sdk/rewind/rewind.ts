@@ -177,7 +177,7 @@ export class Rewinder implements Rewind {
     return this.#within(options, async (signal) => {
       checkPoint(point)
       const { after, limit, dryRun, deleteNewer } = options
-      const page = await readHistories(meta, point, { after, limit }, { signal })
+      const page = await readHistories(meta, point, { after, limit, checksChunks: dryRun === true }, { signal })
       const context = { meta, store: this.#store(), point, signal, dryRun, deleteNewer }
       const keys =
         point.into === undefined

@@ -4,6 +4,7 @@ import { expect } from 'chai'
 import { weekMs } from '../../sdk/rewind/kit.ts'
 import { SecureCluster } from '../../storage/access/kit.ts'
 
+const hourMs = 3_600_000
 /** The peak of the live versions is rounded up to 4,096. */
 const limit = 4096 + 400
 
@@ -51,8 +52,12 @@ describe('the limit of kept records', () => {
     await create('churn')
     for (let round = 0; round < 50; round++) await fill('churn', 100)
     expect(await kept('small', 'large')).to.eql([40, 120])
-    const { notices } = await cluster.run(store.admin.status())
-    expect(notices.find(({ code }) => code === 'UNDO_SHORT')?.summary).to.include('in a bucket, because the metadata')
+    const finding = async () =>
+      (await cluster.run(store.admin.status())).notices.find(({ code }) => code === 'UNDO_SHORT')
+    expect((await finding())?.summary).to.include('in a bucket, because the metadata')
+    await cluster.run(store.admin.undo.set({ bucket: 'churn', periodMs: hourMs }))
+    await cluster.pass(hourMs)
+    expect(await finding(), 'the finding after a whole period').to.equal(undefined)
   })
 
   for (const removes of [true, false]) {

@@ -138,6 +138,7 @@ describe('undo on the leader', () => {
     cluster.storages[(await site.stored()).findIndex((stored) => stored > 0)]?.crash()
     await cluster.pass(30_000)
     expect((await status()).chunks.lost).to.equal(0)
+    expect(await cluster.run(rewind(store, 'photos', at, { dryRun: true }))).to.deep.equal({ k: 'failed' })
     expect(await revert(at)).to.deep.equal(['failed'])
   })
 

@@ -23,7 +23,7 @@ export function connectionOf({ meta, profile, dir, ca, cert, certKey }: CommonOp
 }
 
 /** Says what undo has given up, and where the archive has it. */
-export async function describeLoss(
+async function describeLoss(
   run: Run,
   { bucket, prefix }: RewindPoint,
   loss: UndoLoss,

@@ -86,7 +86,7 @@ class Report {
     this.totals = withStep(this.totals, step)
     if (!this.#hasWarned && step.warning !== undefined) warn(this.#run.surroundings, step.warning)
     this.#hasWarned ||= step.warning !== undefined
-    this.#hasUnreadable ||= step.outcomes.some(({ code }) => code === 'DATA_LOST' || code === 'NOT_FOUND')
+    this.#hasUnreadable ||= step.outcomes.some(({ code }) => code === 'DATA_LOST')
     this.code ??= step.outcomes.find(({ code }) => code !== undefined)?.code
     this.loss = step.loss
     this.isComplete &&= step.isComplete

@@ -23,6 +23,7 @@ import { isKeptId, undoVersion } from '../../../model/objects/undo.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import { horizonsAt } from '../../control/undo/reach.ts'
 import { lossOf } from '../../undo/loss.ts'
+import { findUnreadable } from '../../undo/readable.ts'
 import { watchWrite } from '../../alerts/mass-delete/calls.ts'
 
 /** `newestImage` opens a snapshot that includes everything acknowledged before the call. */
@@ -39,9 +40,10 @@ export function createObjectCalls(
         const withKept = safeCounter(request.withKeptOf, 'with_kept_of', 0xffff_ffff) > 0
         requireVersion(withKept ? undoVersion : s3Version, machine.cluster()?.version)
         const page = await versionPage(image.queries, request, caller)
+        const unreadable = withKept ? await findUnreadable(deps, request, page.entries ?? [], caller) : []
         const { index, timeMs: committedMs } = machine.applied()
         const timeMs = Math.max(committedMs, Math.floor(env.clock.wallMs()))
-        return { ...page, index, timeMs, ...(withKept && reachOf(machine.points, request, timeMs)) }
+        return { ...page, index, timeMs, unreadable, ...(withKept && reachOf(machine.points, request, timeMs)) }
       } catch (error) {
         // This node may have stepped down and installed a snapshot, which closes this one.
         requireLeader(deps)

@@ -37,7 +37,7 @@ describe('the time of a rewind', () => {
         modifiedMs,
         replacedMs: dates[at - 1] ?? 0,
       }))
-      const meta = { call: async () => ({ entries, next: '', timeMs: 100 }) } as unknown as MetaCaller
+      const meta = { call: async () => ({ entries, unreadable: [], next: '', timeMs: 100 }) } as unknown as MetaCaller
       const { keys } = await readHistories(
         meta,
         { bucket: 'b', prefix: '', atMs, skipAfter: 0 },

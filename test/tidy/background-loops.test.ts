@@ -22,7 +22,7 @@ const exempt: Readonly<Record<string, string>> = {
   'It is a step of a task that another file records.': `
     replication/flow/ replication/jobs/lease.ts replication/migration/ replication/offsite/ replication/s3/
     replication/webhook/ server/journal/writer.ts storage/engine/space/hole-puncher.ts
-    main/supervisor/node-process.ts server/backups/pace.ts archive/job/ archive/run/
+    main/supervisor/node-process.ts server/backups/pace.ts archive/job/ archive/run/ meta/control/undo/record-limit.ts
     archive/rehearse/ archive/store/verify-next.ts main/archiver/rehearsal/`,
   'It ends with a start, a stop or a restore, which reports its own result.': `
     main/node/storage-node.ts main/process/exit.ts main/server/apply-file.ts main/server/presets.ts main/server/checks/ main/server/setup/

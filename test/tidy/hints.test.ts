@@ -21,12 +21,13 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/main/launch/v8-flags.ts':
     '--allocation-site-pretenuring --no-allocation-site-pretenuring --invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer --no-parallel-scavenge',
   'docs/TESTING.md':
-    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small --stripes --directory',
-  'docs/operating/clients.md': '--host-bucket',
+    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small --stripes --directory --claims --grep --list',
+  'docs/operating/clients.md': '--host-bucket --retention-mode',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',
   'docs/operating/kubernetes.md': '--set --wait',
   'docs/operating/package.md': '--arch --compression --maintainer',
   'docs/operating/s3.md': '--endpoint-url',
+  'docs/operating/users.md': '--retention-mode',
 }
 
 /** The flags in these belong to the simulator, V8, fallocate or the benchmarks. Key derivations have labels such as "holdfast job secrets". */

@@ -394,7 +394,7 @@ const metadata: readonly Mutant[] = [
     'a copy is trimmed without proof',
     'core/meta/replicas/replicas.js',
     { by: 'test', file: 'test/core/meta/replicas/replicas.test.js' },
-    ['proven.size < chunk.copies', 'false'],
+    ['proven < chunk.copies', 'false'],
   ),
   mutant(
     'a copy that was given up is deleted though no other is left',

@@ -35,8 +35,8 @@ export const undo: readonly Mutant[] = [
   ]),
   mutant('undo rule 2: the horizon stays', queue, core, ['[before, ...passed]', '[before]']),
   mutant('undo rule 2: a key is newer before the horizon', 'sdk/rewind/history.js', rewind, [
-    'atMs < horizonMs',
-    'false',
+    "atMs < horizonMs ? 'it was",
+    "false ? 'it was",
   ]),
   mutant('undo rule 2: a forgotten version is not counted', queue, loss, ['kept?.isMarker === false', 'false']),
   mutant('undo rule 3: kept data blocks a put', pressure, leader, [

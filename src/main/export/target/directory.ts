@@ -154,7 +154,7 @@ export class DirectoryTarget implements ExportTarget {
   }
 
   async has(file: ExportFile): Promise<boolean> {
-    const listed = this.#list.filesOf(file).find(({ content }) => content === file.content)
+    const listed = this.#listed(file)
     if (listed === undefined || (listed.outdated && this.#isNewest) || !this.#isUnchanged(listed)) return false
     if (listed.outcome === 'renamed') this.renamed++
     return true
@@ -199,7 +199,7 @@ export class DirectoryTarget implements ExportTarget {
 
   async #noteCurrent(files: readonly ExportFile[]): Promise<void> {
     const writes = files.flatMap((file) => {
-      const listed = this.#list.filesOf(file).find(({ content }) => content === file.content)
+      const listed = this.#listed(file)
       if (listed === undefined) return []
       // The same bytes may have other tags or metadata now.
       const updated = { ...listed, modifiedMs: file.modifiedMs, ...file.facts() }
@@ -231,6 +231,10 @@ export class DirectoryTarget implements ExportTarget {
   #isDue(): boolean {
     const isOld = this.#batch.length > 0 && performance.now() - this.#batchStartMs >= batchMax.ms
     return isOld || this.#batch.length >= batchMax.files || this.#batchBytes >= batchMax.bytes
+  }
+
+  #listed(file: ExportFile): ListedFile | undefined {
+    return this.#list.filesOf(file).find(({ content }) => content === file.content)
   }
 
   #isUnchanged({ file, size, fileModifiedMs }: ListedFile): boolean {

@@ -149,12 +149,12 @@ export class Planner {
       readyMs = Math.max(readyMs, coarse(this.#context.fromWallMs(expected.untilMs)) + ageMs)
     }
     if (facts.stripe !== undefined && counted.length === 0) readyMs = Math.max(readyMs, this.#outageEndMs(facts.stripe))
-    if (classOf(need, facts, counted) === 'kept') readyMs = Math.max(readyMs, this.#afterLiveMs(sinceMs))
+    if (classOf(need, facts, counted) === 'kept') readyMs = Math.max(readyMs, this.#keptReadyMs(sinceMs))
     return need === 'last-copy' ? readyMs : this.#duringChecks(facts, counted, readyMs)
   }
 
   /** A kept chunk waits while live ones do, also for those that a scan has yet to find. */
-  #afterLiveMs(sinceMs: number): number {
+  #keptReadyMs(sinceMs: number): number {
     this.#isLiveWaiting ??= this.#hasLiveWork()
     return this.#isLiveWaiting ? (Math.floor(this.#context.nowMs() / recheckMs) + 1) * recheckMs : sinceMs + ageMs
   }

@@ -12,7 +12,7 @@ import { RepeatedExport } from '../repeated-export.ts'
 import type { Context, Feature } from '../types.ts'
 
 /** A lost machine must be repaired, and the exports load all metadata four times. Each gets one turn in this many. */
-const costlyEvery = 24
+const costlyEvery = 12
 const outageExits: readonly number[] = [errorTable.UNAVAILABLE.exit, errorTable.NO_QUORUM.exit, errorTable.TIMEOUT.exit]
 
 export function claims({ cluster, tally, random }: Context): Feature {
@@ -61,8 +61,8 @@ export function claims({ cluster, tally, random }: Context): Feature {
   const cheap = needing('revert')
 
   async function step(): Promise<void> {
-    // The first turn comes before the first restart, so a short run need not wait for one to end.
-    const costly = { 0: ofMachine, [costlyEvery - 1]: ofExport }[turn % costlyEvery]
+    // They hold up the restarts, so they come late. Only an early restart is sure to need a Raft snapshot.
+    const costly = { [costlyEvery - 4]: ofMachine, [costlyEvery - 1]: ofExport }[turn % costlyEvery]
     const claim = costly ?? cheap[turn % cheap.length]!
     turn++
     const test = async (): Promise<void> => {
@@ -78,8 +78,8 @@ export function claims({ cluster, tally, random }: Context): Feature {
 
   return {
     required: {
-      'claims tested': [3, 1],
-      ...(cluster.machines.length > 1 && { 'tests of lost machines': [1, 0.07] }),
+      'claims tested': [2, 0.5],
+      ...(cluster.machines.length > 1 && { 'tests of lost machines': [0, 0.03] }),
     },
     prepare: async () => {
       await bucket.create()

@@ -66,6 +66,7 @@ function idleDisk(filled: Filled, node: FilledNode): DiskEngine {
       return Promise.resolve({ ids, until: until >= end ? to : until })
     },
     delete: () => Promise.resolve([]),
+    wipe: () => 0,
     scrub: () => ({
       state: 'off',
       pass: 0,

@@ -30,7 +30,10 @@ export type KvSpan = Required<Pick<KvRange, 'gte' | 'lt'>>
 export interface KvTables {
   /** Approximate size of the flushed entries, including replaced ones. Reads no more than a few files. */
   bytes(span: KvSpan): Promise<number>
-  /** Rewrites the files of these keys without their replaced entries. A `flush` may wait for it. */
+  /**
+   * Rewrites the files of these keys without their replaced and deleted entries. A `flush` may wait for it. No key of the
+   * span may be another key followed by a zero byte.
+   */
   compact(span: KvSpan): Promise<void>
 }
 

@@ -175,6 +175,12 @@ export interface DiskEngine {
   digests(range: SpanRange, without?: readonly ChunkId[]): Promise<DigestPage | undefined>
   /** Durable when it resolves. Ignores unknown ids. Returns the ids kept because their index entry is unreadable. */
   delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]>
+  /**
+   * Starts to remove the bytes of all deleted and moved chunks from the disk's files, unless this request has started
+   * that already. Returns the steps that are left. 0: no file has a byte that was dead at the request's first call. Throws
+   * why the last attempt has failed, until the next one begins.
+   */
+  wipe(request: string): number
   scrub(): ScrubStatus
   /** Starts or restarts a pass at the maximum rate. Ends a pause. */
   startScrub(): void

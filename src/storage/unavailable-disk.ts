@@ -69,6 +69,9 @@ export function unavailableDisk({ reason, ...identity }: UnavailableDisk): DiskE
     list: refuse,
     digests: refuse,
     delete: refuse,
+    wipe: () => {
+      throw failure
+    },
     scrub: () => noScrub,
     startScrub: nothing,
     pauseScrub: nothing,

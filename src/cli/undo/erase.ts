@@ -2,14 +2,13 @@
 
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { UploadEntry } from '../../sdk/api/upload-types.ts'
-import { nothingErased } from '../../sdk/undo/admin.ts'
 import type { EraseTotals } from '../../sdk/undo/types.ts'
 import { type Run, suggestBucket, warn } from '../context.ts'
 import { forEachBounded } from '../data/transfer/bounded.ts'
 import { ignoreNotFound } from '../data/transfer/copy.ts'
 import { plural } from '../format.ts'
 import { findHolders } from './holders.ts'
-import { type EraseReport, hasFoundNothing, showReport } from './report.ts'
+import { type EraseReport, hasFoundNothing, isWipeDelayed, showReport } from './report.ts'
 import type { Selection } from './selection.ts'
 
 export interface EraseFlags {
@@ -72,8 +71,10 @@ function failureOf(report: EraseReport, flags: EraseFlags): StoreError | undefin
   }
   if (flags.dryRun === true) return undefined
   if (report.dryRun) return new StoreError('CONDITION_FAILED', 'not done: erasing cannot be undone: give --yes')
-  const stays = report.refusedCount + report.sharedCount > 0 || report.uploadFailure !== undefined || report.deletesHeld
-  return stays ? new StoreError('CONDITION_FAILED', 'some of the data may still be in the cluster') : undefined
+  const stays = report.refusedCount + report.sharedCount > 0 || report.uploadFailure !== undefined
+  return stays || isWipeDelayed(report)
+    ? new StoreError('CONDITION_FAILED', 'some of the data may still be in the cluster')
+    : undefined
 }
 
 export function erase(run: Run, selection: Selection, flags: EraseFlags): Promise<void> {
@@ -85,7 +86,7 @@ export function erase(run: Run, selection: Selection, flags: EraseFlags): Promis
     const hasUploads = !selection.deletedOnly && buckets.some(({ removedMs }) => removedMs === 0)
     // Uploads go first, so that none completes behind the erase.
     const uploads = hasUploads ? await abortUploads(run, selection, dryRun) : { uploads: 0 }
-    const totals = buckets.length === 0 ? nothingErased : await eraseVersions(run, selection, dryRun)
+    const totals = await eraseVersions(run, selection, dryRun)
     const isDated = !totals.isUndercounted && totals.refusedCount === 0
     const [holders, deletes] = await Promise.all([
       findHolders(run, selection, isDated ? totals.oldestMs : 0),

@@ -1,7 +1,9 @@
 /** The plan or the result of `holdfast erase`, in words. */
 
+import { wipeVersion } from '../../model/objects/undo.ts'
+import { shortList } from '../../model/short-list.ts'
 import type { EraseTotals } from '../../sdk/undo/types.ts'
-import { plural, showBytes, showName, table } from '../format.ts'
+import { plural, showBytes, showName, showTime, table } from '../format.ts'
 import type { Holder } from './holders.ts'
 import type { Selection } from './selection.ts'
 
@@ -28,6 +30,38 @@ export function hasFoundNothing({ live, kept, uploads, refusedCount, isUndercoun
   return live + kept + uploads + refusedCount === 0 && !isUndercounted
 }
 
+/** True if no deadline holds for the files on the disks. */
+export function isWipeDelayed({ wipe, downloading, deletesHeld }: EraseReport): boolean {
+  return wipe === null || wipe.unavailableDisks.length > 0 || downloading > 0 || deletesHeld === true
+}
+
+function showWipe(report: EraseReport): string[] {
+  const { wipe, downloading, dryRun } = report
+  const readable = 'anybody who can read the disks can recover it, for example with "holdfast export --at"'
+  if (wipe === null) {
+    return [
+      `The files on the disks keep the data, without a deadline, and ${readable}.`,
+      `Wiping them needs cluster version ${wipeVersion}: run "holdfast upgrade", and then repeat this command.`,
+    ]
+  }
+  const { dueMs, earlierDueMs, unavailableDisks } = wipe
+  const wipes = `The disks ${dryRun ? 'would' : 'will'} wipe the data from their files`
+  const due = `by ${showTime(dueMs)} UTC`
+  const disks = `${unavailableDisks.length === 1 ? 'disk' : 'disks'} ${shortList(unavailableDisks.map(String))}`
+  return [
+    isWipeDelayed(report) ? `${wipes}, but cannot promise that ${due}.` : `${wipes} ${due}.`,
+    ...(unavailableDisks.length > 0 ? [`  unavailable, and wiped only after a return: ${disks}`] : []),
+    ...(downloading > 0
+      ? [`  being downloaded, and no wipe begins before that ends: ${plural(downloading, 'version')}`]
+      : []),
+    `Until then, ${readable}. "holdfast status" shows ERASE_PENDING, or ERASE_LATE after that time.`,
+    'The wipe includes all other data that the cluster has given up, so no export recovers that afterwards.',
+    ...(earlierDueMs > 0
+      ? [`Aborted uploads, and deleted versions that undo does not keep, follow by ${showTime(earlierDueMs)} UTC.`]
+      : []),
+  ]
+}
+
 function listed(title: string, rows: readonly string[][], count: number): string[] {
   if (count === 0) return []
   const shown = rows.slice(0, shownMax).map((row) => ['', ...row])
@@ -38,10 +72,7 @@ function showCounts(report: EraseReport): string[] {
   const { bucket, prefix, exact, dryRun, live, kept, bytes, uploads, isUndercounted } = report
   const place = `${exact ? 'of' : 'below'} ${bucket}/${showName(prefix)}`
   if (hasFoundNothing(report)) {
-    return [
-      `the cluster has no ${report.deletedOnly ? 'deleted ' : ''}version ${place}`,
-      'data that undo does not keep leaves the disks after the grace period, once no backup needs it',
-    ]
+    return [`the cluster has no ${report.deletedOnly ? 'deleted ' : ''}version ${place}`]
   }
   const counts = `${isUndercounted ? 'at least ' : ''}${plural(live, 'live version')} and ${plural(kept, 'deleted version')}`
   return [
@@ -79,7 +110,13 @@ export function showReport(report: EraseReport): string {
     ...notes.map((note) => `    ${note}`),
     ...(command === undefined ? [] : [`    run there: ${command}`]),
   ])
-  return [...showCounts(report), ...showStaying(report), '', 'Erasing does not reach:', ...holders.map(showName)].join(
-    '\n',
-  )
+  return [
+    ...showCounts(report),
+    ...showStaying(report),
+    '',
+    ...showWipe(report),
+    '',
+    'Erasing does not reach:',
+    ...holders.map(showName),
+  ].join('\n')
 }

@@ -9,6 +9,7 @@ import { type KeyReader, Lookups } from './reads/lookups.ts'
 import { rangeCursor, scan, type ScanCheck } from './reads/scan.ts'
 import { bufferBytesOf, SnapshotGuard } from './reads/snapshot-guard.ts'
 import { Snapshot, type SnapshotParts } from './reads/snapshot.ts'
+import { unusedKeysInTables } from './tables/unused-keys.ts'
 
 /** The writes between two generations of snapshots: one write buffer of the metadata. */
 const generationBytes = 64 * 1024 * 1024
@@ -87,7 +88,14 @@ export function plainStore(db: Database, name: string, bufferBytes: number, chec
   const flusher = new LevelFlusher(db)
   const write = logWriter(db)
   const tables = db as unknown as WithTables
+  const unusedKeys = unusedKeysInTables(db.location)
   let compactions = 0
+  const batch: Kv['batch'] = (given, { sync }) => {
+    const operations = compactions > 0 ? [...given, widening] : given
+    return guard(`write store ${name}`, () =>
+      snapshots.write(bufferBytesOf(operations), () => flusher.write(() => write(operations, sync))),
+    )
+  }
   return {
     tables: {
       bytes: ({ gte, lt }) => guard(`measure store ${name}`, () => tables.approximateSize(gte, lt)),
@@ -97,6 +105,11 @@ export function plainStore(db: Database, name: string, bufferBytes: number, chec
           try {
             // Earlier writes lack the widening, and the compaction's own flush is not proven.
             await snapshots.flush(true, () => flusher.flush())
+            const deletes = (await unusedKeys({ gte, lt })).map((key): KvOperation => ({ type: 'del', key }))
+            if (deletes.length > 0) {
+              await batch(deletes, { sync: false })
+              await snapshots.flush(true, () => flusher.flush())
+            }
             await snapshots.flush(false, () => tables.compactRange(gte, lt))
           } finally {
             compactions--
@@ -105,12 +118,7 @@ export function plainStore(db: Database, name: string, bufferBytes: number, chec
     },
     get: (key) => guard(`read store ${name}`, () => lookups.get(key)),
     getSync: (key) => db.getSync(key),
-    batch: (given, { sync }) => {
-      const operations = compactions > 0 ? [...given, widening] : given
-      return guard(`write store ${name}`, () =>
-        snapshots.write(bufferBytesOf(operations), () => flusher.write(() => write(operations, sync))),
-      )
-    },
+    batch,
     iterate: (range) => scan(() => rangeCursor(db, range), range, name, check),
     snapshot: () => snapshotOf(parts),
     endOldSnapshots: () => {

@@ -214,7 +214,7 @@ export class Leadership {
     this.garbage = new Garbage(context)
     this.claims = addClaims(context, this.garbage, this.leases)
     this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims, new SpaceWarnings(context, this))
-    this.undo = new Undo(context, this)
+    this.undo = new Undo(context, this, this.#deletes)
     this.pressure = pressureOf(this, this.garbage, this.#deletes)
     this.work = new LongWork(context, topology)
     this.massDeletes = new MassDeleteWatch(context)

@@ -89,9 +89,13 @@ export function createUndoCalls(deps: HandlerDeps, reads: Reads): Pick<MetaCalls
     },
     erase: async (request, _ticket, caller) => {
       checkBucketName(request.bucket)
-      const { context, undo } = await leader(request.bucket, caller)
+      const { context, undo, claims } = await leader(request.bucket, caller)
       const numbers = (await bucketReaches(context, undo.queues, request.bucket)).map(({ number }) => number)
-      return erasePage(deps, request, { numbers, open: () => reads.newestImage(caller) }, caller)
+      const source = { numbers, open: () => reads.newestImage(caller), downloads: claims.downloads }
+      const page = await erasePage(deps, request, source, caller)
+      // Also if nothing was found: the disks may hold versions that the metadata has forgotten.
+      const wipe = await caller.wait(undo.wipes.request(request.dryRun))
+      return { ...page, ...(wipe && { wipe }) }
     },
   }
 }

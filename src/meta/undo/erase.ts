@@ -28,6 +28,7 @@ type Cursor = TypeOf<typeof cursor>
 interface Source {
   /** Of the buckets with the name, rising. */
   readonly numbers: readonly number[]
+  readonly downloads: { covers(manifest: string): boolean }
   open(): Promise<ListImage>
 }
 
@@ -108,7 +109,7 @@ export async function erasePage(deps: HandlerDeps, request: Request, source: Sou
   const from = number === given.number ? given : startOf(number)
   const page = await readPage(image.queries, points, request, from).finally(() => image.done(false))
   const removals = await apply(deps, request, number, page.versions, caller)
-  const totals = { live: 0, kept: 0, bytes: 0, oldestMs: 0 }
+  const totals = { live: 0, kept: 0, bytes: 0, oldestMs: 0, downloading: 0 }
   const refused: holdfast.v1.EraseRefusal.$Properties[] = []
   const shared = new Set<string>()
   for (const [at, { key, versionId, object, kept }] of page.versions.entries()) {
@@ -118,6 +119,7 @@ export async function erasePage(deps: HandlerDeps, request: Request, source: Sou
     totals[kept === undefined ? 'live' : 'kept']++
     totals.bytes += plainSizeOf(object)
     totals.oldestMs = Math.min(totals.oldestMs || object.modifiedMs, object.modifiedMs)
+    if (source.downloads.covers(object.manifest)) totals.downloading++
     const isUsed = object.chunks > 0 && (points.manifest(object.manifest)?.state ?? 'dropping') !== 'dropping'
     if (isUsed && !request.dryRun) shared.add(key)
   }

@@ -63,6 +63,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   UNDO_INCOMPLETE: { delayMs: 30 * minute, repeatMs: 7 * dayMs, role: 'effect' },
   META_FILLING_UP: after(5 * minute),
   REPAIR_STUCK: after(5 * minute),
+  ERASE_LATE: after(5 * minute),
   ADDRESS_AT_RISK: effect(5 * minute),
   NODE_ADDRESS: after(5 * minute),
   NODE_SUSPECT: after(5 * minute),
@@ -124,6 +125,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
 
   CHUNKS_POORLY_SPREAD: reminder,
   DRILL_OVERDUE: reminder,
+  ERASE_PENDING: 'An operator has started it. A missed deadline is ERASE_LATE.',
   DRILL_RUNNING: 'An operator has started it. Messages about its faults quote this notice.',
   MASTER_KEY_NOT_EXPORTED: reminder,
   SETTING_INACTIVE: reminder,

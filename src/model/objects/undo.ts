@@ -3,6 +3,8 @@
 import { StoreError } from '../errors.ts'
 
 export const undoVersion = 6
+/** From this cluster version, an erase makes the disks remove the data from their files. */
+export const wipeVersion = 7
 
 const hourMs = 3_600_000
 export const undoPeriods = { minMs: hourMs, defaultMs: 7 * 24 * hourMs, maxMs: 90 * 24 * hourMs } as const

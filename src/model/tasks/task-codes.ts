@@ -37,6 +37,23 @@ export const taskCodes = {
     undo: 'Nothing to undo.',
     page: 'repair.md',
   },
+  ERASE_PENDING: {
+    meaning:
+      'After `holdfast erase`, the files of some disks may still hold the data. The stated time has not passed. This is a notice: it does not change the verdict.',
+    check: 'The notice gives the time that is left.',
+    act: 'Wait, and keep the disks running. Do not give a drive away meanwhile.',
+    verify: 'The notice clears, and `ERASE_LATE` does not appear.',
+    undo: 'Nothing to undo.',
+    page: 'undo.md#when-the-disks-forget-it',
+  },
+  ERASE_LATE: {
+    meaning: 'The time that `holdfast erase` stated has passed, and the files of a disk may still hold the data.',
+    check: 'The finding names the disks and the obstacle. `holdfast tasks --problems` shows a wipe that fails.',
+    act: 'Bring the disk back, or replace it and destroy its drive. Resolve held deletes, and end downloads of erased objects. The wipe then continues by itself.',
+    verify: 'The code clears.',
+    undo: 'Nothing to undo.',
+    page: 'undo.md#when-the-disks-forget-it',
+  },
   SCRUB_LATE: {
     meaning:
       'For 6 hours, the scrub of a disk has been more than a day behind its schedule, so corruption is found late. This is a notice: it does not change the verdict.',

@@ -16,7 +16,7 @@ const listedMax = 1000
 /** The leader reads the kept versions before it answers. */
 const scanMs = 60_000
 
-export const nothingErased: EraseTotals = {
+const nothingErased: EraseTotals = {
   live: 0,
   kept: 0,
   bytes: 0,
@@ -26,6 +26,8 @@ export const nothingErased: EraseTotals = {
   shared: [],
   sharedCount: 0,
   isUndercounted: false,
+  downloading: 0,
+  wipe: null,
 }
 
 function reachOf(reach: holdfast.v1.BucketUndo | holdfast.v1.UndoStatus): UndoReach {
@@ -81,6 +83,10 @@ function withPage(totals: EraseTotals, page: holdfast.v1.EraseReply): EraseTotal
     shared: [...totals.shared, ...page.shared].slice(0, listedMax),
     sharedCount: totals.sharedCount + page.shared.length,
     isUndercounted: totals.isUndercounted,
+    downloading: totals.downloading + page.downloading,
+    wipe: page.wipe
+      ? { ...pick(page.wipe, 'dueMs', 'earlierDueMs'), unavailableDisks: [...page.wipe.unavailableDisks] }
+      : null,
   }
 }
 

@@ -80,6 +80,16 @@ export interface EraseRefusal {
   readonly reason: string
 }
 
+/** When the disks remove erased data from their files. A dry run gives an estimate. */
+export interface EraseWipe {
+  /** The deadline. It also applies to all data that the disks have deleted before. */
+  readonly dueMs: number
+  /** The deadline for data that was deleted before, and that a grace period or a backup still keeps. 0: there is none. */
+  readonly earlierDueMs: number
+  /** The numbers of the disks that cannot begin now. They keep the data until they are back. */
+  readonly unavailableDisks: readonly number[]
+}
+
 export interface EraseTotals {
   /** Objects, old versions and delete markers. */
   readonly live: number
@@ -100,6 +110,10 @@ export interface EraseTotals {
   readonly sharedCount: number
   /** A reply was lost, so the counts, `oldestMs` and `shared` may leave out versions that were erased. */
   readonly isUndercounted: boolean
+  /** The versions that are being downloaded. Their data stays until that ends. */
+  readonly downloading: number
+  /** Null below cluster version 7: the files on the disks then keep the data, without a deadline. */
+  readonly wipe: EraseWipe | null
 }
 
 /** Each call needs cluster version 6 and the action `holdfast:Undo`. */

@@ -129,6 +129,10 @@ export class WatchedEngine implements DiskEngine {
     })
   }
 
+  wipe(request: string): number {
+    return this.#engine.wipe(request)
+  }
+
   scrub(): ScrubStatus {
     return this.#engine.scrub()
   }

@@ -35,6 +35,7 @@ import { Ballast } from './space/ballast.ts'
 import { compactionDefaults, Compactor } from './space/compactor.ts'
 import { placeUnknown } from './scrub/damaged-records.ts'
 import { WriteBudget } from './space/write-budget.ts'
+import { Wiper } from './wipe/wiper.ts'
 import { IdentityKeeper } from './recovery/identity-keeper.ts'
 import { readIdentity } from './recovery/identity-file.ts'
 import { removeOpenMarker } from './index/open-marker.ts'
@@ -90,6 +91,7 @@ export class Disk implements DiskEngine {
   readonly #copies: SmallCopies
   readonly #sizes: ExtentSizes
   readonly #compactor: Compactor
+  readonly #wiper: Wiper
   readonly #reading: ReadParts
   readonly #readingCold: ReadParts
   readonly #recent = new RecentReads()
@@ -141,7 +143,9 @@ export class Disk implements DiskEngine {
       busy,
     })
     const room = (): DiskSpace => this.#budget.forMoves
-    this.#compactor = new Compactor({ ...shared, replicas, options: options.compaction ?? compactionDefaults, room })
+    const moving = { ...shared, replicas, options: options.compaction ?? compactionDefaults }
+    this.#compactor = new Compactor({ ...moving, room })
+    this.#wiper = new Wiper({ ...moving, ratePart: () => this.#compactor.ratePart })
     this.#identity = new IdentityKeeper(shared, parts.identity)
     this.#idMax = idMax
     const { diskId } = parts.identity
@@ -438,6 +442,11 @@ export class Disk implements DiskEngine {
     return kept
   }
 
+  wipe(request: string): number {
+    this.#gate.checkWritable()
+    return this.#wiper.request(request)
+  }
+
   scrub(): ScrubStatus {
     return this.#scrubber.status()
   }
@@ -484,6 +493,7 @@ export class Disk implements DiskEngine {
     this.#probe.stop()
     this.#digests.stop()
     this.#compactor.stop()
+    this.#wiper.stop()
     this.#replicas.damaged.stop()
     this.#replicas.recheck.stop()
     await this.#work.drain()

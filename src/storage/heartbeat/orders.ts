@@ -1,5 +1,5 @@
 /**
- * Executes the meta leader's commands: report, digest, check, copy, combine, verify, delete and scrub.
+ * Executes the meta leader's commands: report, digest, check, copy, combine, verify, delete, wipe and scrub.
  *
  * Each command has a deadline, shorter here than at the leader, and is answered exactly once while its stream lives.
  * When the stream ends, running commands are cancelled and the next leader reissues them. Copies and combines share one
@@ -230,6 +230,7 @@ export class Orders {
     if (message.delete) return this.#delete(slot, message.delete, signal)
     if (message.copy) return this.#copy(slot, message.copy, signal)
     if (message.combine) return this.#combine(slot, message.combine, signal)
+    if (message.wipe) return { bytes: slot.engine.wipe(message.wipe.request) }
     if (message.scrub) return controlScrub(slot, message.scrub)
     throw new StoreError('INCOMPATIBLE_VERSION', 'this node does not support this kind of order')
   }
@@ -322,8 +323,8 @@ function checkNotDeleting(slot: DiskSlot, chunk: ChunkId): void {
 
 /** The command's body; undefined if this node does not know its kind. */
 function bodyOf(message: MetaOrder): { readonly disk: DiskNumber } | null | undefined {
-  const { reportRange, digestIds: digest, check, copy, combine, verify, scrub } = message
-  return reportRange ?? digest ?? check ?? copy ?? combine ?? verify ?? message.delete ?? scrub ?? message.readDigests
+  const { reportRange, digestIds: digest, check, copy, combine, verify, scrub, readDigests: tree, wipe } = message
+  return reportRange ?? digest ?? check ?? copy ?? combine ?? verify ?? message.delete ?? scrub ?? tree ?? wipe
 }
 
 /** Digests of the non-empty spans from `order.from` on, as many as fit one reply. */

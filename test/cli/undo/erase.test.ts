@@ -70,6 +70,33 @@ describe('erase', () => {
   )
 
   it(
+    'states when the disks wipe the data, and promises nothing for a disk that is down',
+    onCluster(async (t) => {
+      await overwrite(t, 'a', 'b')
+      await t.show('erase photos/a --dry-run', { says: /^The disks would wipe/m })
+      expect((await t.near.admin.admin.status()).notices.map(({ code }) => code)).to.not.include('ERASE_PENDING')
+      await t.show('erase photos/a --yes', {
+        says: /will wipe the data from their files by \d.*\nUntil then, .*export --at/,
+      })
+      t.near.storages[2]?.crash()
+      await t.near.sleep(5000)
+      await t.show('erase photos/b --yes', { code: 4, says: /cannot promise that by .*\n +unavailable.*: disk \d\n/ })
+    }),
+  )
+
+  it(
+    'fails below cluster version 7, where the disks keep the data',
+    onCluster(
+      async (t) => {
+        await overwrite(t, 'a')
+        await t.show('erase photos/a --yes', { code: 4, says: /without a deadline.*\n.*"holdfast upgrade"/ })
+        expect(await stored(t)).to.deep.equal({ live: [], kept: 0 })
+      },
+      { version: 6 },
+    ),
+  )
+
+  it(
     'needs its rights, and says what it could not check',
     onCluster(async (t) => {
       await overwrite(t, 'a')

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { execFileSync } from 'node:child_process'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { setImmediate as turn } from 'node:timers/promises'
 import { Level } from 'level'
 import { utf8 } from '../../../src/base/bytes.ts'
@@ -11,6 +11,7 @@ import { createLevelFactory } from '../../../src/drivers/leveldb/kv.ts'
 import { plainStore } from '../../../src/drivers/leveldb/plain-store.ts'
 import { SplitKeyWatch } from '../../../src/drivers/leveldb/tables/split-keys.ts'
 import type { Kv } from '../../../src/ports/kv.ts'
+import { content } from '../../support/content.ts'
 import { codeOf } from '../../support/outcomes.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -83,6 +84,18 @@ describe('a LevelDB whose calls fail or wait', () => {
       expect(await codeOf(write(1))).to.equal(next)
     })
   }
+
+  it('removes a deleted value from a table of the deepest level', async () => {
+    const value = content(1, 64)
+    const puts = ['m', 'n'].map(
+      (name) => ({ type: 'put', key: utf8(name), value: name === 'm' ? value : key }) as const,
+    )
+    await kv.batch([...puts, { type: 'del', key }], { sync: false })
+    await kv.tables?.compact({ gte: utf8('a'), lt: utf8('z') })
+    const files = await Promise.all((await readdir(path('one'))).map((name) => readFile(path('one', name))))
+    expect(files.filter((file) => file.includes(Buffer.from(value)))).to.have.length(0)
+    expect(await kv.get(utf8('n'))).to.not.equal(undefined)
+  })
 
   it('gives the writes during a manual compaction a range that fits in no gap', async () => {
     const compaction = gate()

@@ -11,6 +11,10 @@ const rewind: Finder = { by: 'test', file: 'test/sdk/rewind/undo.test.js' }
 const command: Finder = { by: 'test', file: 'test/cli/undo/erase.test.js' }
 const loss: Finder = { by: 'test', file: 'test/cli/undo/loss.test.js' }
 const records: Finder = { by: 'test', file: 'test/meta/control/undo-records.slow.test.js' }
+const wipe: Finder = { by: 'test', file: 'test/storage/engine/wipe/wipe.test.js' }
+const tables: Finder = { by: 'test', file: 'test/drivers/leveldb/plain-store.test.js' }
+const wipes: Finder = { by: 'test', file: 'test/meta/control/wipes/wipes.test.js' }
+const extentWiper = 'storage/engine/wipe/extent-wiper.js'
 const versions = 'core/meta/objects/versions.js'
 const manifests = 'core/meta/objects/manifests.js'
 const queue = 'core/meta/undo/queue.js'
@@ -105,5 +109,19 @@ export const undo: readonly Mutant[] = [
   mutant('undo rule 10: versions go before spare replicas', 'meta/control/undo/spare-replicas.js', kept, [
     'context.version < keptChunksVersion',
     'true',
+  ]),
+  mutant('undo rule 11: a wipe trusts an incomplete index', extentWiper, wipe, [
+    'dead.liveBytes !== liveBytes',
+    'false',
+  ]),
+  mutant('undo rule 11: a wipe does not wait for readers', extentWiper, wipe, ['holders() <=', '0 <=']),
+  mutant('undo rule 11: a wipe leaves old bytes beyond the log', extentWiper, wipe, ['!isZero(', 'false && isZero(']),
+  mutant('undo rule 11: a wipe skips the deepest tables', 'drivers/leveldb/plain-store.js', tables, [
+    'batch(deletes,',
+    'batch([],',
+  ]),
+  mutant('undo rule 11: a wipe begins before the delete', 'meta/control/wipes/wipes.js', wipes, [
+    '|| this.#isErasedInTrash',
+    '',
   ]),
 ]

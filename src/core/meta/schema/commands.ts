@@ -61,6 +61,7 @@ import { keptCommands } from '../kept/schema.ts'
 import { undoCommands } from '../undo/schema.ts'
 import { type Displaced, massDeleteCommands } from '../mass-delete/schema.ts'
 import { rescueCommands } from '../rescue/schema.ts'
+import { wipeCommands } from '../undo/wipe-schema.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -357,6 +358,7 @@ const commands = {
   ...alertCommands,
   ...massDeleteCommands,
   ...rescueCommands,
+  ...wipeCommands,
   ...memberCommands,
   ...backupCommands,
   ...undoCommands,

@@ -13,11 +13,9 @@ import type { Command, Reply } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
 import { dropKept, moveHorizon } from './queue.ts'
 import { undoBatchMax } from './schema.ts'
+import { erasedMs } from './wipe-schema.ts'
 
 type Body = Extract<Command, { kind: 'erase' }>
-
-/** Data that went to the trash at this time is past every grace period, and older than every backup. */
-const erasedMs = 1
 
 export function erase(tx: Transaction, body: Body): Extract<Reply, { kind: 'removed' }> {
   demand(body.targets.length <= undoBatchMax, `too many targets at once: name at most ${undoBatchMax}`)

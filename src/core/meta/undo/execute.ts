@@ -6,8 +6,9 @@ import type { Command } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
 import { setUndo } from './period.ts'
 import { forgetKept } from './queue.ts'
+import { noteWiped, requestWipe } from './wipes.ts'
 
-const kinds = ['setUndo', 'forgetKept', 'markKept', 'unmarkRestored', 'trimKept'] as const
+const kinds = ['setUndo', 'forgetKept', 'markKept', 'unmarkRestored', 'trimKept', 'requestWipe', 'noteWiped'] as const
 
 export type UndoCommand = Extract<Command, { kind: (typeof kinds)[number] }>
 
@@ -27,5 +28,9 @@ export function executeUndoCommand(tx: Transaction, command: UndoCommand): void 
       return unmarkRestored(tx, command.manifests)
     case 'trimKept':
       return trimKept(tx, command)
+    case 'requestWipe':
+      return requestWipe(tx, command)
+    case 'noteWiped':
+      return noteWiped(tx, command)
   }
 }

@@ -206,6 +206,11 @@ export class BackupClaims {
     })
   }
 
+  /** The wall time at which the present claims end at the latest. 0 if there is none. */
+  get endMs(): number {
+    return Math.max(0, ...this.#inForce.map((claim) => this.#untilMs(claim)))
+  }
+
   get isGivenUp(): boolean {
     return this.#inForce.length > 0 && this.#inForce.every(({ givenUpMs }) => givenUpMs > 0)
   }

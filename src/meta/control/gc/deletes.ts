@@ -37,6 +37,8 @@ interface DiskQueue {
   /** In `deleting`, but still needed at the last check. */
   readonly needed: Set<ChunkId>
   readonly worker: Worker
+  /** Batches of orphans that are under way, or will be queued again. */
+  orphanBatches: number
 }
 
 /** Ids per command: well below the limit of 4,096, so that a node answers within the deadline. */
@@ -90,6 +92,12 @@ export class Deletes {
     return queue !== undefined && queue.chunks.size + queue.outstanding.size > 0
   }
 
+  /** True while an orphan may wait for its deletion, or for another attempt. */
+  hasOrphans(disk: DiskNumber): boolean {
+    const queue = this.#disks.get(disk)
+    return queue !== undefined && queue.orphans.size + queue.orphanBatches > 0
+  }
+
   /** Deletes are no longer held. */
   resume(): void {
     for (const { worker } of this.#disks.values()) worker.kick()
@@ -116,7 +124,7 @@ export class Deletes {
     if (known !== undefined) return known
     const worker = new Worker(this.#context, 'delete replicas', () => this.#pass(disk))
     const sets = { chunks: new Set<ChunkId>(), orphans: new Set<ChunkId>(), outstanding: new Set<ChunkId>() }
-    const queue: DiskQueue = { ...sets, needed: new Set(), worker }
+    const queue: DiskQueue = { ...sets, needed: new Set(), worker, orphanBatches: 0 }
     this.#disks.set(disk, queue)
     return queue
   }
@@ -154,6 +162,8 @@ export class Deletes {
       queue.outstanding.add(id)
     }
     this.#left(chosen.length)
+    const orphanBatches = committed ? 0 : 1
+    queue.orphanBatches += orphanBatches
     try {
       const ids = committed ? await this.#deleting(disk, chosen) : await this.#parts.orphans(disk, chosen)
       if (ids.length === 0) return
@@ -170,9 +180,15 @@ export class Deletes {
       // hold of deletes or a disk failure. Nothing reports an orphan again after a broken stream.
       const found = committed || this.#context.deletesHeld
       const over = !isStoreError(error) || error.code === 'DISK_FAILED' || (error.code === 'UNAVAILABLE' && found)
-      if (!over) this.#context.after(1000, () => chosen.forEach((id) => this.#put(disk, id, from)))
+      if (over) throw error
+      queue.orphanBatches += orphanBatches
+      this.#context.after(1000, () => {
+        queue.orphanBatches -= orphanBatches
+        for (const id of chosen) this.#put(disk, id, from)
+      })
       throw error
     } finally {
+      queue.orphanBatches -= orphanBatches
       for (const id of chosen) queue.outstanding.delete(id)
       this.#parts.ended(chosen)
     }

@@ -19,7 +19,7 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 export type NodeStream = Duplex<holdfast.v1.MetaOrder.$Properties, holdfast.v1.NodeMessage>
 export type OrderBody = Pick<
   holdfast.v1.MetaOrder.$Properties,
-  'check' | 'copy' | 'combine' | 'verify' | 'delete' | 'scrub' | 'digestIds' | 'readDigests'
+  'check' | 'copy' | 'combine' | 'verify' | 'delete' | 'scrub' | 'digestIds' | 'readDigests' | 'wipe'
 >
 
 export interface OrderDone {

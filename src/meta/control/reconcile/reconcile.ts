@@ -106,6 +106,11 @@ export class Reconcile {
     if (!underWay) this.#context.run('reconcile a disk', () => this.#untilEqual(session, disk))
   }
 
+  /** True until the comparisons that `again` has asked for have ended. */
+  isComparing(session: Session, number: DiskNumber): boolean {
+    return session.disks.some((disk) => disk.number === number && this.#again.has(disk))
+  }
+
   async #untilEqual(session: Session, disk: SessionDisk): Promise<void> {
     try {
       do {

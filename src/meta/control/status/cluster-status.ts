@@ -19,6 +19,7 @@ import type { HealthControl } from '../nodes/health-control.ts'
 import type { Incidents } from '../incidents/incidents.ts'
 import type { ToleranceReport } from '../machines/tolerance.ts'
 import type { Erasure } from '../erasure/erasure.ts'
+import type { Wipes } from '../wipes/wipes.ts'
 import type { OverdueWork } from './overdue-work.ts'
 import type { IdleUploads } from '../lifecycle/idle-uploads.ts'
 import type { SpaceReport } from './space-report.ts'
@@ -70,6 +71,7 @@ export interface StatusSources {
   readonly tolerance: ToleranceReport
   readonly space: SpaceReport
   readonly overdue: OverdueWork
+  readonly wipes: Pick<Wipes, 'findings'>
   readonly erasure: Pick<Erasure, 'findings' | 'skippedBytes'>
   readonly work: LongWork
   readonly idleUploads: Pick<IdleUploads, 'describe' | 'notices'>
@@ -108,6 +110,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
   const unfinished = checkingCodes(sources.checks, checking, total)
   const unchecked = total === 0 || sources.sawAll() ? [] : uncheckedCodes(sources.topology)
   const overdue = sources.overdue.findings()
+  const wipes = sources.wipes.findings()
   const restoreObstacle = await sources.space.restoreObstacle((bucket) => sources.erasure.skippedBytes(bucket))
   const backlog = sources.erasure.findings()
   const codes = [
@@ -118,6 +121,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     ...(await replicaCodes(sources, counts)),
     ...putCodes,
     ...overdue.codes,
+    ...wipes.codes,
     ...backlog.codes,
     ...unfinished,
     ...unchecked.map((code) => (unfinished.length > 0 ? { ...code, coveredBy: 'CHUNKS_CHECKING' } : code)),
@@ -134,6 +138,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
       ...sources.topology.filesystems.notices(),
       ...smartNotices(sources.topology),
       ...overdue.notices,
+      ...wipes.notices,
       ...backlog.notices,
       ...sources.idleUploads.notices(),
       ...notices,

@@ -23,7 +23,7 @@ interface Own extends Pick<StatusSources, 'tolerance' | 'overdue' | 'sawAll'> {
   readonly traffic: ClientTraffic
 }
 
-interface Controllers extends Omit<StatusSources, keyof Own | 'idleUploads'> {
+interface Controllers extends Omit<StatusSources, keyof Own | 'idleUploads' | 'wipes'> {
   readonly context: LeaderContext
   readonly lifecycle: Lifecycle
   readonly jobs: JobControl
@@ -45,7 +45,12 @@ async function withUndo(
 
 export async function termStatus(term: Controllers, own: Own): Promise<LeaderStatus> {
   const { context, lifecycle } = term
-  const status = await controlStatus(context, { ...term, ...own, idleUploads: lifecycle.idleUploads })
+  const status = await controlStatus(context, {
+    ...term,
+    ...own,
+    idleUploads: lifecycle.idleUploads,
+    wipes: term.undo.wipes,
+  })
   const jobs = await term.jobs.status()
   const undo = context.version < undoVersion ? {} : await withUndo(term, status)
   return { ...status, ...undo, jobs, incidents: await latestIncidents(context), service: own.traffic.status() }

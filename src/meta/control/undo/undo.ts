@@ -1,8 +1,10 @@
 /** Connects the controllers of undo in a term. */
 
+import type { Deletes } from '../gc/deletes.ts'
 import type { Garbage } from '../gc/garbage.ts'
 import type { Repair } from '../repair/repair.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { type WipeParts, Wipes } from '../wipes/wipes.ts'
 import { UndoDamage } from './damage.ts'
 import { UndoExpiry } from './expiry.ts'
 import { KeptBytes } from './kept-bytes.ts'
@@ -11,7 +13,7 @@ import { UndoQueues } from './queues.ts'
 import { type SpareParts, SpareReplicas } from './spare-replicas.ts'
 import { UndoSpace } from './undo-space.ts'
 
-interface Parts extends SpareParts {
+interface Parts extends SpareParts, WipeParts {
   readonly garbage: Garbage
   readonly repair: Repair
   readonly space: { readonly warnings: { isMetaShort(): boolean } }
@@ -25,11 +27,13 @@ export class Undo {
   readonly spares: SpareReplicas
   readonly space: UndoSpace
   readonly isMetaShort: () => boolean
+  readonly wipes: Wipes
   readonly #bytes: KeptBytes
   readonly #garbage: Garbage
 
-  constructor(context: LeaderContext, parts: Parts) {
+  constructor(context: LeaderContext, parts: Parts, deletes: Deletes) {
     const { topology, garbage, repair, space } = parts
+    this.wipes = new Wipes(context, parts, deletes)
     const queues = (this.queues = new UndoQueues(context))
     const bytes = (this.#bytes = new KeptBytes(context, topology, queues))
     this.#garbage = garbage
@@ -44,6 +48,7 @@ export class Undo {
   }
 
   start(): void {
+    this.wipes.start()
     this.expiry.start()
     this.marks.start()
   }

@@ -342,6 +342,20 @@ export class ChunkIndex {
     await this.#measure()
   }
 
+  /** The highest id up to which the records from `from` on take about `bytes`, replaced ones included. */
+  async endOfBytes(from: ChunkId, bytes: number): Promise<ChunkId> {
+    const fits = async (to: ChunkId): Promise<boolean> =>
+      ((await this.#kv.tables?.bytes({ gte: indexKeys.chunk(from), lt: indexKeys.chunk(to) })) ?? 0) <= bytes
+    let [low, high] = [from + 1, Number.MAX_SAFE_INTEGER]
+    if (await fits(high)) return high
+    while (high - low > 1) {
+      const middle = low + Math.floor((high - low) / 2)
+      if (await fits(middle)) low = middle
+      else high = middle
+    }
+    return low
+  }
+
   async isQuarantined(id: ChunkId, extent: number, payload: number): Promise<boolean> {
     return (await this.#kv.get(indexKeys.quarantine(id, extent, payload))) !== undefined
   }

@@ -54,9 +54,14 @@ interface Entry {
   unfit: boolean
   /** The file may have holes from before the start. */
   unexamined?: boolean
+  /** The calls of `watchHolders`, and the holders that came after the last one. */
+  watches: number
+  laterHolders: number
 }
 
 export class ExtentTable {
+  /** If false, a retired extent's file is removed, because a reused file keeps its old bytes. */
+  mayReuse: (sequence: number) => boolean = () => true
   readonly #files: ExtentFiles
   readonly #free: FreeExtents
   readonly #options: ExtentOptions
@@ -119,7 +124,8 @@ export class ExtentTable {
 
   /** Registers an extent that holds records. */
   addUsed(sequence: number): void {
-    this.#entries.set(sequence, { sequence, holders: 0, retired: undefined, opening: undefined, unfit: false })
+    const unheld = { holders: 0, watches: 0, laterHolders: 0 }
+    this.#entries.set(sequence, { sequence, retired: undefined, opening: undefined, unfit: false, ...unheld })
     this.#free.reserve(sequence)
   }
 
@@ -157,6 +163,20 @@ export class ExtentTable {
 
   hasSingleHolder(sequence: number): boolean {
     return this.#entries.get(sequence)?.holders === 1
+  }
+
+  /** The result counts those of the extent's present holders that are left. A later call ends its use. */
+  watchHolders(sequence: number): () => number {
+    const entry = this.#entries.get(sequence)
+    if (entry === undefined) return () => 0
+    entry.watches++
+    entry.laterHolders = 0
+    return () => entry.holders - entry.laterHolders
+  }
+
+  /** True if the extent only waits for its holders, and is then freed. */
+  isRetired(sequence: number): boolean {
+    return this.#entries.get(sequence)?.retired !== undefined
   }
 
   /** Marks the extent as having holes. */
@@ -233,7 +253,9 @@ export class ExtentTable {
 
   #hold(entry: Entry, opened: Opened): HeldExtent {
     const { file, header } = opened
+    const { watches } = entry
     entry.holders++
+    entry.laterHolders++
     // Moving the newest entry would only make the map allocate a new table.
     if (entry !== this.#lastHeld) this.#open.delete(entry)
     this.#lastHeld = entry
@@ -243,6 +265,7 @@ export class ExtentTable {
     const release = (): void => {
       if (!held) return
       held = false
+      if (watches === entry.watches) entry.laterHolders--
       this.#release(entry)
     }
     return { sequence: entry.sequence, file, header, release }
@@ -382,7 +405,7 @@ export class ExtentTable {
         if (size === undefined) return
         if (entry.unexamined === true)
           entry.unfit ||= ((await this.#files.holesOf?.(entry.sequence)) ?? 0) >= sectorBytes
-        await this.#free.release(entry.sequence, size, entry.unfit)
+        await this.#free.release(entry.sequence, size, entry.unfit || !this.mayReuse(entry.sequence))
         // Tombstones for its chunks were needed up to this point.
         this.#entries.delete(entry.sequence)
         entry.retired?.()

@@ -165,6 +165,11 @@ export class LogWriter {
     this.#kickWrite()
   }
 
+  /** Where the next group goes. Undefined if it starts a new extent. */
+  get tail(): Position | undefined {
+    return this.#active && this.#layout.tail
+  }
+
   /** Bytes left in the extent that is being written. */
   get roomBytes(): number {
     return this.#active === undefined ? 0 : Math.max(0, this.#endOf(this.#active) - this.#layout.tail.offset)

@@ -183,6 +183,10 @@ class ReopeningDisk implements DiskEngine {
     return this.#whenOpen(() => this.#engine.delete(ids))
   }
 
+  wipe(request: string): number {
+    return this.#engine.wipe(request)
+  }
+
   scrub(): ScrubStatus {
     return this.#engine.scrub()
   }

@@ -113,6 +113,11 @@ export class Compactor {
     this.#busyMs = nowMs
   }
 
+  /** The part of the rate that the clients leave to background work. */
+  get ratePart(): number {
+    return this.#pace.part(this.#nowMs(), false)
+  }
+
   stop(): void {
     this.#task.close()
     this.#stopped.abort()

@@ -40,7 +40,8 @@ const undo: Script = {
     await t.change('defaults set --undo 7d')
     for (const key of ['a', 'a', 'b', 'b']) await t.near.admin.put('photos', key, 'content')
     // A repeated page counts nothing, and the command says so.
-    await t.change('erase photos/a --yes', { says: /^erased(?= 1 live version and 1 deleted| at least)/ })
+    const code = (await t.near.admin.admin.version.status()).version < 7 ? 4 : 0
+    await t.change('erase photos/a --yes', { code, says: /^erased(?= 1 live version and 1 deleted| at least)/ })
     await t.show('ls photos')
     await t.change('bucket undo photos off', { code: 4, says: /gives up 1 version/ })
     await t.change('bucket undo photos off --yes', { says: /gave up 1 version/ })

@@ -102,7 +102,7 @@ describe('test/COVERAGE.md: the map of the scenarios', () => {
   })
 
   it('has tests for each rule of undo', () => {
-    const rules = sectionOf('The undo rules', 8).match(/^\| undo rule \d+ (?=.*`test\/)/gm)
+    const rules = sectionOf('The undo rules', 11).match(/^\| undo rule \d+ (?=.*`test\/)/gm)
     expect(rules).to.deep.equal(Array.from({ length: 11 }, (_, i) => `| undo rule ${i + 1} `))
   })
 

@@ -25,8 +25,10 @@ export function createDisksAdmin({ clock }: Env, meta: MetaCaller): DisksAdmin {
         checkText(name, 'the name of the disk')
         if (newPath !== undefined) checkText(newPath, 'the new path')
         const nodes = await readNodes(signal)
+        // A new machine may have the name and the paths of a removed one.
+        const inUse = nodes.filter(({ mode }) => mode !== 'decommissioned')
         // The request carries the number, so that a repeated one cannot hit the successor at the same path.
-        const before = action === 'add' ? null : findDisk(listDisks(nodes), name)
+        const before = action === 'add' ? null : (findDisk(listDisks(inUse), name) ?? findDisk(listDisks(nodes), name))
         if (before === undefined) throw noSuchDisk(name)
         const { node, path } = before ?? findPlace(nodes, name)
         const request = {

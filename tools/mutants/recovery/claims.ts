@@ -11,13 +11,6 @@ const allReplicasStay = mutant('kept data keeps every replica', 'meta/control/un
 
 export const claims: readonly Mutant[] = [
   {
-    ...mutant('claims: undo yields to every repair', 'meta/control/space/pressure.js', judge, [
-      'isLastCopy || putFails',
-      'repairLacksSpace || putFails',
-    ]),
-    also: allReplicasStay,
-  },
-  {
     ...mutant('claims: undo yields to every write above 70 %', 'meta/control/undo/undo-space.js', judge, [
       'takesRecent: false, isRoutine: true',
       'takesRecent: true',

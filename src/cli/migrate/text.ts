@@ -121,7 +121,7 @@ export function showLeftBehind(buckets: readonly LeftBehind[]): string {
   const rows = buckets.map(({ source, existsHere, hasArrived }) => [
     source,
     existsHere
-      ? `${hasArrived ? '' : 'the bucket here lacks versions of it: '}compare it with "holdfast migrate verify --from"`
+      ? `${hasArrived ? '' : 'the bucket here lacks versions of it, unless they were removed since: '}compare it with "holdfast migrate verify --from"`
       : 'it was not copied: run "holdfast migrate start"',
   ])
   return table(['WITHOUT A MIGRATION', 'BEFORE THE OLD STORE GOES'], rows)

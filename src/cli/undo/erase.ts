@@ -67,7 +67,9 @@ async function eraseVersions(run: Run, { bucket, ...keys }: Selection, dryRun: b
 function failureOf(report: EraseReport, flags: EraseFlags): StoreError | undefined {
   if (hasFoundNothing(report) && report.uploadFailure === undefined) {
     const advice = report.exact ? ', or give -r for a prefix' : ''
-    return new StoreError('NOT_FOUND', `nothing to erase: check the name${advice}`)
+    const wipes =
+      report.dryRun || report.wipe === null ? '' : '; the disks still wipe all data that was given up earlier'
+    return new StoreError('NOT_FOUND', `nothing to erase: check the name${advice}${wipes}`)
   }
   if (flags.dryRun === true) return undefined
   if (report.dryRun) return new StoreError('CONDITION_FAILED', 'not done: erasing cannot be undone: give --yes')

@@ -61,6 +61,9 @@ export const lostOrigins: Loss = {
 }
 
 /** Rules that the operator has given the bucket make up for it. */
+/** The `what` of the loss of a quota. */
+export const quotaSetting = 'the quota of the bucket'
+
 export const unknownOrigins: Loss = {
   what: 'the origins that the source allows to browsers',
   why: 'it allows only some, and does not show them to this key, so none is allowed here: add yours with "holdfast bucket cors BUCKET --allow ORIGIN"',
@@ -219,7 +222,7 @@ function keepMinioLimits(
   to: string,
 ): void {
   if (quotaBytes !== undefined) {
-    into.lose('the quota of the bucket', `set it with "holdfast quota set ${to} --bytes ${quotaBytes}"`)
+    into.lose(quotaSetting, `set it with "holdfast quota set ${to} --bytes ${quotaBytes}"`)
   }
   into.limitsOrigins = origins !== 'all' || found.cors?.state === 'set'
   if (origins === 'all' || found.cors?.state === 'set') return

@@ -88,7 +88,8 @@ describe('kept chunks', () => {
     mark()
     trim(chunk, 1, [1])
     expect(current()).to.equal(3)
-    trim(chunk, 1, [2, 3])
+    // Disk 3 is not proven, as during a restart, and its replica is still wanted.
+    trim(chunk, 1, [2])
     trim(chunk, 2, [1])
     expect([current(), world.chunk(chunk).copies]).to.deep.equal([2, 2])
     restore(version)

@@ -152,8 +152,10 @@ async function compareBucketPolicies(stores: BothStores): Promise<void> {
   })
   await stores.owner.store.importUsers(await stores.exported())
   await stores.holdfast(`migrate start --all --from ${minio.origin} --wait`, minio.environment)
-  // A random policy may have a part that is not kept.
-  const report = await stores.holdfast('migrate finish --all --json', {}, [0, 1])
+  const report = await stores.holdfast('migrate finish --all --json', {}, (stdout) =>
+    // A random policy may have a part that is not kept.
+    /"complete":\s*false/.test(stdout) ? 1 : 0,
+  )
 
   const comparison = new Comparison(stores)
   for (const bucket of buckets) {

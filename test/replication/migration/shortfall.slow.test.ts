@@ -81,6 +81,16 @@ describe('a migration: what finish leaves behind', () => {
     }),
   )
 
+  it(
+    'counts no quota that the operator has set again',
+    onRig(async (rig) => {
+      playMinio(rig, /./, { 'get-bucket-quota': { quota: 0, size: 4096 } })
+      await rig.pass()
+      await rig.operator.store.admin.quotas.set(rig.bucket, { bytesMax: 4096 })
+      expect(await rig.finish()).to.deep.include({ complete: true })
+    }),
+  )
+
   it('counts what the source seems to hide, unless its count is declared wrong', () => {
     const count = { unit: 'keys', counted: 13, listed: 3, verdict: 'outdated' } as const
     const proof = { tally: emptyTally, evidence: { canHideKeys: true, count, warnings: [] } }

@@ -61,9 +61,13 @@ export class BothStores {
     return readMinioArchive(join(this.dir, 'old-iam-info.zip'))
   }
 
-  async holdfast(line: string, env: Readonly<Record<string, string>> = {}, codes = [0]): Promise<string> {
+  async holdfast(
+    line: string,
+    env: Readonly<Record<string, string>> = {},
+    codeFor = (_stdout: string): number => 0,
+  ): Promise<string> {
     const { code, stdout, stderr } = await spawnCli([...line.split(' '), '--dir', this.site.dir], { env }).ended
-    expect(code, `${line}: ${stderr}`).to.be.oneOf(codes)
+    expect(code, `${line}: ${stderr}`).to.equal(codeFor(stdout))
     return stdout
   }
 }

@@ -105,7 +105,10 @@ export const undo: readonly Mutant[] = [
     "?.state !== 'kept'",
     '=== undefined',
   ]),
-  mutant('undo rule 10: the last replica is given up', 'core/meta/kept/trim.js', marks, ['copies === 0', 'false']),
+  mutant('undo rule 10: the last replica is given up', 'core/meta/kept/trim.js', marks, [
+    'provenReplicas(tx, chunk, one) === 0',
+    'false',
+  ]),
   mutant('undo rule 10: versions go before spare replicas', 'meta/control/undo/spare-replicas.js', kept, [
     'context.version < keptChunksVersion',
     'true',

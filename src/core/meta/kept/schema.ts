@@ -77,6 +77,6 @@ export const keptCommands = {
   markKept: { tag: 1500, body: struct({ nowMs: uint, bucket: uint }) },
   /** Removes the next marks of these restored manifests. */
   unmarkRestored: { tag: 1501, body: struct({ nowMs: uint, manifests: list(hexId) }) },
-  /** Gives up one replica of each kept chunk. The chunk then wants the replicas of its proof. */
+  /** Gives up one replica of each kept chunk. The chunk then wants only those that it has left. */
   trimKept: { tag: 1502, body: struct({ nowMs: uint, replicas: list(trimmed) }) },
 }

@@ -51,7 +51,8 @@ async function safeToDelete(
   for (const { chunk, record } of marked) {
     const keepers = keepersOf(parts, record)
     // Without another target, one replica is enough: this disk may have to take the next.
-    const enough = parts.hasNoTarget(chunk) ? 1 : record.copies
+    // So it is for a kept chunk, whose space is needed now.
+    const enough = record.keptMs !== undefined || parts.hasNoTarget(chunk) ? 1 : record.copies
     // A member that wants several replicas again is judged by those, as long as it has one.
     const stripe = record.copies === 1 || keepers.length === 0 ? record.stripe : undefined
     if (!isReferenced(record)) go.add(chunk)

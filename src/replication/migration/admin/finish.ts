@@ -3,7 +3,7 @@
 import { minioVersion } from '../../../core/auth/policy.ts'
 import { isWhole, type Shortfall, shortfallOf } from '../../../core/migration/shortfall.ts'
 import { provesEqual } from '../../../core/migration/passes.ts'
-import { type Translated, unknownOrigins } from '../../../core/migration/settings.ts'
+import { quotaSetting, type Translated, unknownOrigins } from '../../../core/migration/settings.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
 import {
@@ -91,7 +91,13 @@ async function protect(operator: Operator, job: Job): Promise<Translated & { ref
   )
   const { config, plainPolicy, limitsOrigins } = wanted
   const hasOrigins = (await store.buckets.get(bucket, { signal })).config.cors !== undefined
-  const losses = wanted.losses.filter((loss) => loss !== unknownOrigins || !hasOrigins)
+  const isQuota = ({ what }: Loss): boolean => what === quotaSetting
+  const quotas = wanted.losses.some(isQuota) ? await store.admin.quotas.list({ signal }) : []
+  const hasQuota = quotas.some((one) => one.bucket === bucket && one.bytesMax > 0)
+  // The operator may have followed the advice of `start`.
+  const losses = wanted.losses.filter(
+    (loss) => !(loss === unknownOrigins && hasOrigins) && !(isQuota(loss) && hasQuota),
+  )
   const { versioning: _versioning, lifecycle: _lifecycle, ...protecting } = config
   const refused = await applyEach({ store, bucket }, protecting, signal, limitsOrigins)
   const others = refused.filter(({ name }) => name !== 'policy')

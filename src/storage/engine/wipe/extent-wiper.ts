@@ -137,17 +137,19 @@ export class ExtentWiper {
     const { signal } = this.#pass
     const extent = this.#extent
     if (!this.#isSealed) await this.#seal()
+    const errors: unknown[] = []
     const mover = new Mover(this.#disk, {
       signal,
       over: () => signal.aborted,
       allow: (bytes) => this.#pass.pace(bytes).then(() => true),
       moved: () => undefined,
-      // What stays behind is reported below.
-      failed: () => undefined,
+      failed: (error) => void errors.splice(0, 1, error),
     })
     const isWalked = await mover.walk(held)
     if (ledger.liveBytes(extent) > ledger.pinnedBytes(extent)) await mover.search(held)
     if (isWalked && ledger.isEmpty(extent)) return checkpointer.settled(extent)
+    // An intact extent gets here too, if deletes disturbed each of its scans. A lack of space is then no damage.
+    if (isStoreError(errors[0]) && errors[0].code === 'NO_SPACE') throw errors[0]
     const cause = ledger.pinnedBytes(extent) > 0 ? 'it has a quarantined replica' : 'the index needs a rebuild'
     throw new StoreError('CORRUPT', `extent ${extent} is damaged and cannot be emptied, because ${cause}`)
   }

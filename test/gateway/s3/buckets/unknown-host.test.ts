@@ -18,10 +18,12 @@ describe('S3: a bucket in an unknown host name', () => {
   }
 
   it('answers no listing of objects with the list of buckets', async () => {
-    const queries = ['list-type=2', 'delimiter=%2F', 'marker=a', 'max-keys=1', 'encoding-type=url', 'x-id=ListObjects']
+    const queries = ['list-type=2', 'marker=a', 'encoding-type=url', 'x-id=ListObjects']
     for (const [name, path] of [
       [host, '/'],
       [`${host}:9000`, '/?prefix=a'],
+      [host, '/?delimiter=%2F'],
+      [host, '/?max-keys=1'],
       ...queries.map((query) => ['typo.unknown.test', `/?${query}`] as const),
     ] as const) {
       const { status, text } = await send(name, path)
@@ -48,6 +50,10 @@ describe('S3: a bucket in an unknown host name', () => {
     for (const [name, path, agent = ''] of [
       ['s3.unknown.test', '/'],
       ['s3.unknown.test', '/?prefix=ph'],
+      ['s3.unknown.test', '/?max-keys=1&delimiter=%2F'],
+      ['127.0.0.1:9000', '/?max-keys=1&encoding-type=url'],
+      ['nas', '/?marker='],
+      ['photos.known.test', '/?encoding-type=url'],
       ['photos.known.test', '/'],
       [host, '/?x-id=ListBuckets&prefix=ph'],
       [host, '/?max-buckets=5'],

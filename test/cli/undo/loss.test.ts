@@ -41,10 +41,12 @@ async function notice({ near: { admin } }: Terminal, code: string): Promise<stri
 }
 
 describe('objects that undo has given up', () => {
-  // oxlint-disable-next-line typescript/unbound-method
-  const { becomeLeader } = Control.prototype
+  let becomeLeader: Control['becomeLeader']
   const controls: Control[] = []
   before(() => {
+    // Another file may have wrapped it since this one was loaded.
+    // oxlint-disable-next-line typescript/unbound-method
+    becomeLeader = Control.prototype.becomeLeader
     Control.prototype.becomeLeader = function (this: Control, ...args): void {
       becomeLeader.apply(this, args)
       controls.push(this)

@@ -30,7 +30,7 @@ export function addExportCommand(program: Command, surroundings: Surroundings): 
         'holdfast export photos/2026/ --disk /mnt/a --into ./out --at 3h',
         'holdfast export --from https://s3.example/vault --master-key-file master.key --into ./out',
         'holdfast export --disk /mnt/a /mnt/b --check',
-      )}\n\nRepeat the command to continue. Volumes are in the bucket _volumes.\nExit code 6: some objects could not be returned, the metadata is incomplete, or the target is full.`,
+      )}\n\nRepeat the command to continue. Volumes are in the bucket _volumes.\nExit code 6: an object failed, the metadata is incomplete or the target is full.`,
     )
     .action(async (wanted: string[], flags: ExportFlags) =>
       (await import('./run.ts')).runExport(wanted, flags, surroundings),

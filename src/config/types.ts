@@ -82,7 +82,7 @@ export interface MetaConfig {
   readonly scannedChunksMax?: number
   /** The kept versions that undo may have beyond the peak of the live ones. Only tests set it. */
   readonly undoSpareRecords?: number
-  /** For this long after its removal, a kept version outranks repair. A day; only tests set it. */
+  /** For this long after its removal, a kept version outranks repair. So does a mass delete after its finding. A day; only tests set it. */
   readonly recentUndoMs?: number
 }
 

@@ -46,8 +46,9 @@ export async function runMetaNode(
   const stores = metaStores(config.dataDir)
   const host = { name: hostName(), id: machineId() }
   const filesystem = filesystemId(host.id, await deviceOf(resolve(config.dataDir)))
-  const limits = process.env[smallLimitsVariable] === 'on' ? smallRaftLimits : {}
-  const node = createMetaNode(env, stores, { ...config, host, filesystem }, limits)
+  const isSmall = process.env[smallLimitsVariable] === 'on'
+  const own = { ...config, host, filesystem, ...(isSmall && { recentUndoMs: 20_000 }) }
+  const node = createMetaNode(env, stores, own, isSmall ? smallRaftLimits : {})
   const diedMs = await readLastAlive(stores.files)
   env.metrics.onScrape(() => node.samples())
   const ports = await listenNode(

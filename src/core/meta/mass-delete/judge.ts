@@ -61,8 +61,8 @@ export function afterMassDelete(record: MassDeleteRecord, burst: Burst, nowMs: n
 }
 
 /** True while the finding has a notice. */
-export function isOpenAt({ isReverted, foundMs }: MassDelete, nowMs: number): boolean {
-  return !isReverted && Math.abs(nowMs - foundMs) < dayMs
+export function isOpenAt({ isReverted, foundMs }: MassDelete, nowMs: number, openMs: number = dayMs): boolean {
+  return !isReverted && Math.abs(nowMs - foundMs) < openMs
 }
 
 export interface Restores {

@@ -80,7 +80,7 @@ export class YieldOrder {
   /** The start of the bucket's open `MASS_DELETE`. Infinite without one. */
   #namedFromMs(bucket: number, queue: QueueRecord | undefined, nowMs: number): number {
     const finding = queue && this.#context.points.records.get(massDeleteKeys.of(queue.name), massDeleteRecord)?.finding
-    const isOpen = finding !== undefined && isOpenAt(finding, nowMs)
+    const isOpen = finding !== undefined && isOpenAt(finding, nowMs, this.#recentMs)
     return isOpen && finding.burst.bucketNumber === bucket ? finding.startMs : Number.POSITIVE_INFINITY
   }
 }

@@ -19,7 +19,10 @@ async function start(
   await cluster.run(store.admin.undo.set({ periodMs: weekMs }))
   const put = async (bucket: string, count: number, bytes = body) => {
     const keys = Array.from({ length: count }, (_, i) => `k${i}`)
-    for (const key of keys) await cluster.run(store.put(bucket, key, bytes)).then(() => cluster.pass(50))
+    for (const key of keys)
+      await cluster
+        .run(store.put(bucket, key, bytes, { replicas: Math.min(3, rooms.length) }))
+        .then(() => cluster.pass(50))
     return keys
   }
   return {
@@ -223,14 +226,17 @@ describe('the space of recent undo', () => {
     expect(await keptIn('photos')).to.equal(10)
   })
 
-  it('includes what an open mass delete names, however old that is', async () => {
-    const { site, cluster, store, put, status, keptIn } = await start([150, 150, 150], { recentUndoMs: 1000 })
+  it('is taken last from what an open mass delete names, although that is the oldest', async () => {
+    const { site, cluster, store, put, status, keptIn } = await start([330])
     await site.remove(await put('photos', 110))
     await cluster.pass(5000)
     expect((await status()).notices.map(({ code }) => code)).to.include('MASS_DELETE')
-    await cluster.run(store.buckets.create('other'))
-    for (let round = 0; round < 10; round++) await put('other', 20)
-    expect(await keptIn('other')).to.be.below(180)
+    for (const bucket of ['other', 'new']) await cluster.run(store.buckets.create(bucket))
+    for (const key of (await put('other', 80)).slice(50)) await cluster.run(store.delete('other', key))
+    for (let i = 0; (await keptIn('other')) === 30; i++) {
+      await cluster.run(store.put('new', `k${i}`, body, { replicas: 1 }))
+      await cluster.pass(1000)
+    }
     expect(await keptIn('photos')).to.equal(110)
   })
 })

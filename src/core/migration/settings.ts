@@ -86,7 +86,7 @@ class Translation {
   }
 
   note(what: string, why: string): void {
-    this.losses.push({ what, why, isNotice: true })
+    this.losses.push({ what: remoteText(what), why, isNotice: true })
   }
 
   /** The parsers are strict, so a setting with an unknown element is reported instead of being widened. */
@@ -155,7 +155,9 @@ function reportAcl(into: Translation, document: XmlElement): void {
   const { ownerId = '', grants } = readAcl(document)
   for (const { grantee, permission } of grants) {
     if (grantee === '' || grantee === ownerId) continue
-    into.lose(`the bucket's grant of ${permission} to ${grantee}`, 'ACLs are not copied: use a grant or a policy')
+    // The source's accounts end with it. Garage lists the key of the migration itself in every bucket.
+    const report = grantee.includes('/groups/') ? 'lose' : 'note'
+    into[report](`the bucket's grant of ${permission} to ${grantee}`, 'ACLs are not copied: use a grant or a policy')
   }
 }
 

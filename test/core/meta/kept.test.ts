@@ -99,6 +99,19 @@ describe('kept chunks', () => {
     expect(world.chunk(chunk).copies).to.equal(3)
   })
 
+  it('do not keep a removed disk listed, unless it has their last replica', () => {
+    const { world, put, remove, mark, chunks } = site()
+    put('a')
+    remove('a')
+    mark()
+    const chunk = chunks()[0]![0]
+    for (const disk of [1, 2, 3]) {
+      world.ok({ kind: 'remove', node: `n${disk}`, disk: 0 })
+      world.ok({ kind: 'forgetReplicas', disk, chunks: [chunk] })
+    }
+    expect(world.chunk(chunk).replicas.map(({ disk }) => disk)).to.deep.equal([3])
+  })
+
   it('keep every replica while deletes are held', () => {
     const { world, put, remove, mark, trim, chunks } = site()
     put('a')

@@ -39,7 +39,7 @@ export const erasureGuard: readonly Mutant[] = [
     'undefined',
   ]),
   mutant('erasure rule 3: guard forgets a removed replica too early', replicas, nodes, [
-    '!isStoredWhole(tx, stripe)',
+    '!outlastsRemoval(tx, stripe, chunk)',
     'sound.length < 1',
   ]),
   mutant('erasure rule 9: guard trims two members down to one node', trims, deleting, [

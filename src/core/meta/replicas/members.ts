@@ -19,9 +19,10 @@ export function guardingStripe(reader: Reader, chunk: Pick<ChunkRecord, 'copies'
   return chunk.copies === 1 ? readStripe(reader, chunk.stripe) : undefined
 }
 
-/** True when every member has a valid replica on a node or disk of its own. */
-export function isStoredWhole(reader: Reader, stripe: Stripe): boolean {
-  return stripeHealth(stripe.k, storedCopiesOf(reader, stripe), stripe.unit).isWhole
+/** True when a member's replica on a removed disk may be forgotten: the stripe is whole, or kept and decodable. */
+export function outlastsRemoval(reader: Reader, stripe: Stripe, { keptMs }: Pick<ChunkRecord, 'keptMs'>): boolean {
+  const { isWhole, isDecodable } = stripeHealth(stripe.k, storedCopiesOf(reader, stripe), stripe.unit)
+  return keptMs === undefined ? isWhole : isDecodable
 }
 
 export interface MemberTrim {

@@ -13,7 +13,7 @@ import { isValidReplica } from '../objects/acks.ts'
 import { getChunk, isReferenced, isReclaimed, putChunk, withFreeSlot } from './chunks.ts'
 import type { Command, ReplicaChange } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
-import { guardingStripe, isStoredWhole, mayTrimMember, type MemberTrim } from './members.ts'
+import { guardingStripe, mayTrimMember, type MemberTrim, outlastsRemoval } from './members.ts'
 import { noteRepaired } from './incidents.ts'
 import { mayBeCommitted, spendId, spentIdsVersion } from './spent-ids.ts'
 import { noteLostCopy } from '../objects/losses.ts'
@@ -64,9 +64,11 @@ function forgetRemoved(tx: Transaction, id: ChunkId, enough: number): void {
   const stripe = guardingStripe(tx, chunk)
   const rest = chunk.replicas.filter((replica) => {
     if (!removed.includes(replica)) return true
-    if (stripe !== undefined) return replica.state === 'current' && !isStoredWhole(tx, stripe)
+    if (stripe !== undefined) return replica.state === 'current' && !outlastsRemoval(tx, stripe, chunk)
     // Keep only a good replica that may still be needed: it records where the data was.
-    return replica.state === 'current' && isReferenced(chunk) && sound.length < enough
+    return (
+      replica.state === 'current' && isReferenced(chunk) && sound.length < (chunk.keptMs === undefined ? enough : 1)
+    )
   })
   if (rest.length < chunk.replicas.length) putChunk(tx, id, { ...chunk, replicas: rest })
 }

@@ -5,7 +5,7 @@
  * Modes are replicated state, so a new leader resumes this work. core/repair/class.ts has their effect on repair.
  */
 
-import { guardingStripe, isStoredWhole } from '../../../core/meta/replicas/members.ts'
+import { guardingStripe, outlastsRemoval } from '../../../core/meta/replicas/members.ts'
 import type { DiskChunkRecord, NodeRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { majority } from '../../../model/limits.ts'
@@ -168,7 +168,7 @@ export class Modes {
   /**
    * True when the removed disk's replica can be forgotten: the chunk is fully replicated, or has a majority and no
    * target for more, which may never change. If the disk returns, reconciliation finds its replicas again.
-   * A member of a stripe is forgotten once the stripe is whole.
+   * A member of a stripe is forgotten once the stripe is whole. A kept chunk only has to be readable.
    */
   #isDispensable(
     disk: DiskNumber,
@@ -178,8 +178,9 @@ export class Modes {
     if (own?.state !== 'current') return true
     const { records } = this.#context.points
     const stripe = guardingStripe(records, record)
-    if (stripe !== undefined) return isStoredWhole(records, stripe)
+    if (stripe !== undefined) return outlastsRemoval(records, stripe, record)
     const counted = this.#topology.counted(record.replicas).length
+    if (record.keptMs !== undefined) return counted > 0
     return counted >= record.copies || (counted >= majority(record.copies) && this.#hasNoTarget(chunk))
   }
 

@@ -211,11 +211,11 @@ export class Planner {
     return answer.kind === 'start' ? { kind: 'start', plan: { floorOf: replaced.disk, ...answer.plan } } : answer
   }
 
-  /** The copy takes no disk that is short of space, where it would cost other kept data its place. */
+  /** Like a move, the copy leaves room for puts, which would otherwise take that room from other kept data. */
   #planKept(item: RepairItem<ChunkFacts>, now: Redundancy, slots: SlotView): PlanAnswer<Plan> {
     const answer = this.#planCopy(item, now, slots, false)
-    const isShort = answer.kind === 'start' && this.#parts.topology.disks.get(answer.plan.targetDisk)?.isShort === true
-    return isShort ? { kind: 'park', reason: 'no-space' } : answer
+    const isFull = answer.kind === 'start' && this.#keptForPuts().includes(answer.plan.targetDisk)
+    return isFull ? { kind: 'park', reason: 'no-space' } : answer
   }
 
   #planCopy(
@@ -314,8 +314,7 @@ export class Planner {
     const exclude = this.#disksOf(avoided)
     if (moving !== undefined)
       exclude.push(...[...topology.disks.keys()].filter((disk) => !this.#parts.takesMoved(disk)))
-    if (classOf(item.class, item.facts, counted) === 'kept')
-      exclude.push(...[...topology.disks.values()].flatMap(({ number, isShort }) => (isShort ? number : [])))
+    if (classOf(item.class, item.facts, counted) === 'kept') exclude.push(...this.#keptForPuts())
     if (isMove) exclude.push(...this.#keptForPuts(), ...this.#confining(counted, staying, wanted))
     if (wouldDoubleUp(topology, item.class, item.facts, counted) || awaitsReplacement(topology, item.class, counted))
       exclude.push(...[...topology.disks.keys()].filter((disk) => !takesTemporary(topology, disk)))

@@ -255,7 +255,6 @@ export function pressureOf(term: Controllers, garbage: Garbage, deletes: Deletes
     garbage,
     isDeleting: (disk) => deletes.isBusy(disk),
     repairDemand: () => spaceDemandOf(repair.queue),
-    gotRoom: () => repair.unpark(),
     hurryConversion: () => term.erasure.hurry(),
     conversionWaits: () => term.erasure.waitsForSpace,
     undo: term.undo,

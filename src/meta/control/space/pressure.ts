@@ -36,8 +36,6 @@ export interface PressureParts {
   readonly undo: Undo
   isDeleting(disk: DiskNumber): boolean
   repairDemand(): RepairDemand
-  /** A filesystem is no longer short of space. */
-  gotRoom(): void
   /** Starts erasure coding early. True if that is about to free space. */
   hurryConversion(): boolean
   /** True while objects wait for stripes on disks that are short of space. */
@@ -113,9 +111,8 @@ export class SpacePressure {
       const isDone = nowMs - release.atMs > (this.#parts.isDeleting(number) ? releasedMs : passMs)
       if (release.bytes <= 0 || isDone) this.#released.delete(number)
     }
-    const [room, wasShort] = [this.#roomOf(disk), disk.isShort]
+    const room = this.#roomOf(disk)
     disk.isShort = isUnderPressure(room)
-    if (wasShort && !disk.isShort) this.#parts.gotRoom()
     this.#parts.undo.space.heard(disk, lackingForPuts(room))
     this.#parts.undo.marks.check()
     if (disk.isShort) this.#alarm.setEarlier(nowMs + passMs)

@@ -26,7 +26,11 @@ export function objects(context: Context): Feature {
   }
   return {
     required: { overwrites: [500, 200], deletes: [50, 30], gets: [200, 80], listings: [3, 1] },
-    prepare: () => bucket.create(),
+    prepare: async () => {
+      await bucket.create()
+      // With these large records kept, the state would grow as fast as the Raft log, and no member would need a snapshot.
+      await context.cluster.store.admin.undo.set({ bucket: 'objects', periodMs: 0 })
+    },
     loops: prefixes.map(client),
     check: (store) => bucket.check(store, prefixes.flatMap(keysOf)),
   }

@@ -68,7 +68,10 @@ for (const [how, config] of Object.entries({ scans: {}, counts: { scannedChunksM
     })
 
     it('are repaired after all live ones, and lower nothing that the status reports', async () => {
-      const { site, cluster, store, put, status, chunksOf, validOf } = await start([900, 900, 900, 900], config)
+      const { site, cluster, store, put, status, chunksOf, validOf } = await start(
+        Array<number>(4).fill(20_000),
+        config,
+      )
       const keys = await put('photos', 12)
       const [kept, live] = [await chunksOf(keys.slice(0, 6)), await chunksOf(keys.slice(6))]
       await site.remove(keys.slice(0, 6))

@@ -173,7 +173,9 @@ for (const scheme of ['4+2', undefined]) {
 
     it('take a new disk', async () => {
       await a.ok(`disk add a:${(await newDisk()).directory}`)
-      await untilStatus(a, 'it is in service', ({ nodes }) => nodes.flatMap((node) => node.disks).length === 7)
+      // The removed machine stays listed if deleted objects had no room for repair, and cannot be read without it.
+      const inService = ({ nodes }: ClusterStatus) => nodes.filter(({ mode }) => mode !== 'decommissioned')
+      await untilStatus(a, 'it is in service', (status) => inService(status).flatMap((node) => node.disks).length === 7)
       await untilProtected(a, ['REHEARSAL_SKIPPED'])
     })
 

@@ -1,5 +1,6 @@
 /** Fills small disks with kept data. A put, a repair and a conversion must each get their space from it, and only many puts may cost a version. */
 
+import type { ChunkId } from '../../model/ids.ts'
 import { createClient } from '../../sdk/client.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { bystander } from '../cluster/run.ts'
@@ -35,7 +36,11 @@ export class Pressure {
     const [stage, store, past] = [this.#stage, this.#store, this.#past]
     const capacityBytes = Math.max(...this.#devices.map((device) => device.capacityBytes))
     await store.buckets.create(bucket)
-    for (let round = 0; round < rounds; round++) await this.#overwrite()
+    const replaced: ChunkId[] = []
+    for (let round = 0; round < rounds; round++) {
+      await this.#overwrite()
+      for (const key of need === 'conversion' ? liveKeys : []) replaced.push(...(await stage.chunksOf(bucket, key)))
+    }
     await this.#put('deleted')
     await stage.sleep(10_000)
     for (const device of this.#devices) device.capacityBytes -= device.freeBytes() - spaceDiskSizes.reserveBytes
@@ -46,6 +51,10 @@ export class Pressure {
     if (need === 'repair') await this.#repair()
     else if (need === 'conversion') await this.#convert()
     else await this.#overwrite()
+    if (need === 'conversion') {
+      const problem = 'undo has given up no spare replica'
+      await stage.until('give a conversion its space', async () => (stage.hasTrimmed(replaced) ? undefined : problem))
+    }
     const reachable = await past.reachable(store)
     if (reachable[0] !== past.moments[0])
       throw new Error(`undo gave up a version for a ${need}, and not a spare replica`)

@@ -89,6 +89,11 @@ export class Stage {
     })
   }
 
+  /** True if one of these chunks is kept, and has given up a spare replica. */
+  hasTrimmed(ids: readonly ChunkId[]): boolean {
+    return ids.some((id) => this.#chunk(id)?.liveCopies !== undefined)
+  }
+
   async chunksOf(bucket: string, key: string): Promise<ChunkId[]> {
     const ids = (await this.store.stat(bucket, key)).chunks.map(({ id }) => Number.parseInt(id, 16))
     assert(

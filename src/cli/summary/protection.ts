@@ -39,7 +39,7 @@ export const noticesOfProtection: readonly string[] = [
 const machinesMin = 3
 /** An archive's task often fails once in an election. */
 const failuresMin = 3
-/** Nobody notices and reverts a mistake in less time. */
+/** An operator needs at least this long to notice and revert a mistake. */
 const usefulReachMs = 3_600_000
 /** A longer time to read an archive whole is stated, because its rehearsal then proves little. */
 const fullReadMsMax = 90 * 86_400_000

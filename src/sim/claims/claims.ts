@@ -15,7 +15,7 @@ export interface Claim {
   readonly needs: keyof Testbed
   /** The words with which `status` calls the loss protected, if it does. */
   promise(status: ClusterStatus, nowMs: number): string | undefined
-  /** The test harms nothing for good, so it also runs without a promise. Its command may then fail, but not lie. */
+  /** The test does no lasting harm, so it also runs without a promise. Its command may then fail, but not lie. */
   readonly isHarmless?: true
   test(trial: Trial): Promise<void>
 }

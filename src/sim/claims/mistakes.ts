@@ -85,7 +85,7 @@ export function wrongOverwrite(trial: Trial): Promise<void> {
   return commitAndRevert(trial, { what: 'an overwrite', commit, mayDisplace: (keys) => !hasRoomFor(trial, keys) })
 }
 
-/** Writers that nobody has stopped may take the space of undo, and the revert must then say so. */
+/** Writers that keep running may take the space of undo, and the revert must then say so. */
 export function wrongDeleteThenPuts(trial: Trial): Promise<void> {
   const { bucket } = trial
   const commit = async (keys: readonly string[]): Promise<void> => {

@@ -367,7 +367,7 @@ groups:
         annotations:
           summary: '{{ $value }} nodes have been in security mode permissive for a day'
           description: 'Callers without credentials may still do everything. "holdfast security status" lists them.'
-          runbook: docs/operating/securing.md#require-credentials
+          runbook: docs/operating/processes.md#require-credentials
 
       - alert: HoldfastAccessDenied
         expr: sum by (job) (rate(holdfast_access_denied_total[5m])) > 0.1

@@ -8,7 +8,7 @@ import { expect } from 'chai'
 import { outcomeOf } from '../../src/core/health/check.ts'
 import { requires } from '../support/requires.ts'
 
-const manual = readFileSync('docs/operating/nodes.md', 'utf8')
+const manual = readFileSync('docs/operating/processes.md', 'utf8')
 const unit = readFileSync('deploy/systemd/holdfast-smart@.service', 'utf8').replaceAll('%i', 's1')
 const passed = 'echo "SMART overall-health self-assessment test result: PASSED"'
 /** As in smartctl(8): the status is the one after the power mode, and 2 by default. */

@@ -11,7 +11,7 @@ function headline({ mode, recorded }: Pick<SecurityStatus, 'mode' | 'recorded'>)
   if (mode === 'permissive') {
     return 'mode permissive: calls without credentials may do everything until "holdfast security set required"'
   }
-  return 'mode off: nothing is encrypted or checked ("holdfast help securing")'
+  return 'mode off: nothing is encrypted or checked ("holdfast help processes/securing-an-open-cluster")'
 }
 
 function showSecurity(status: SecurityStatus): string {

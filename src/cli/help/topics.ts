@@ -23,14 +23,18 @@ const renamed = new Map([
 /** Former pages and sections that the messages and alerts of earlier releases name. */
 const moved = new Map([
   ['corruption', 'disks/corruption'],
+  ['disks/separate-nodes', 'processes/disks'],
   ['full-disk', 'disks/full-disks'],
   ['install/upgrades', 'upgrade'],
   ['lose-a-node', 'nodes/node-down'],
   ['lose-meta', 'metadata/meta-nodes-down'],
+  ['metadata/witness', 'processes/witness'],
   ['placement', 'nodes/placement'],
   ['replace-a-disk', 'disks'],
   ['replace-a-meta-node', 'metadata/replacement'],
+  ['securing/require-credentials', 'processes/require-credentials'],
   ['slow-clients', 'monitoring/slow-clients'],
+  ['upgrade/separate-processes', 'processes/upgrading'],
 ])
 
 /** The paths of a folder's pages, relative to docs/. Empty when the pages were not installed. */

@@ -59,7 +59,7 @@ export function isAddressKept({ holders, standbys }: AddressRoles, machine: stri
 /** Throws CONDITION_FAILED for a cluster that no wait makes fit for a roll. */
 export function checkRollable(machines: readonly MachineRelease[]): void {
   if (machines.length === 0)
-    throw notDone('no machine runs "holdfast server": see docs/operating/upgrade.md#separate-processes')
+    throw notDone('no machine runs "holdfast server": see docs/operating/processes.md#upgrading')
   const old = machines.flatMap(({ name, isOld }) => (isOld ? name : []))
   if (old.length > 0) throw tooOld(shortList(old))
 }

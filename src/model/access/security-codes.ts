@@ -35,7 +35,7 @@ export const securityCodes = {
     act: 'Give those clients the CA and an access key, then run `holdfast security set required`.',
     verify: 'The notice clears.',
     undo: '`holdfast security set permissive`.',
-    page: 'securing.md#require-credentials',
+    page: 'processes.md#require-credentials',
   },
   MASTER_KEY_NOT_EXPORTED: {
     meaning:

@@ -26,7 +26,7 @@ export const memberCodes = {
     act: 'Bring it back before anything else. If it is permanently lost, replace it and keep the witness.',
     verify: 'The code clears.',
     undo: 'Nothing to undo.',
-    page: 'metadata.md#witness',
+    page: 'processes.md#witness',
   },
   META_DIVERGED: {
     meaning:

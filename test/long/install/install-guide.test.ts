@@ -50,7 +50,7 @@ requires(...siteRequirements()).describe('the install guide, on three machines',
   })
 
   it('renews every certificate without a restart', async () => {
-    const guide = new Guide('certificates/renew-a-certificate')
+    const guide = new Guide('processes/renew-a-certificate')
     await site.run(guide.next('--force'))
     await site.run(guide.next('sudo cp'))
     guide.end()
@@ -67,7 +67,7 @@ requires(...siteRequirements()).describe('the install guide, on three machines',
   })
 
   it('replaces a meta node', async () => {
-    const guide = new Guide('metadata/replacing-a-separate-node')
+    const guide = new Guide('processes/replacing-a-separate-node')
     await site.run(guide.next('meta remove'))
     await site.run(guide.next('systemctl start'))
     await site.untilProbe('livez', ['10.0.0.3:8400'])

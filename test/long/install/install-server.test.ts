@@ -11,8 +11,6 @@ const notRun = {
   'apt install': 'long/package/ten-commands.test.ts runs it, and also the address and the alert',
   '--data /srv/holdfast': 'systemd-setup.test.ts runs it, and adopts that server',
   'docker compose': 'needs Docker; server-container.test.ts runs the file',
-  'holdfast cert import': 'move-guide.test.ts runs it on the cluster of the install guide',
-  'systemctl disable': 'the same',
   '--join 10.1.0.1': 'long/enrollment/addresses.test.ts runs it on machines that have new addresses',
 }
 const disks = ['/disks/a', '/disks/b']

@@ -1,4 +1,4 @@
-/** The CA rotation of docs/operating/certificates.md, on real nodes under load. */
+/** The CA rotation of docs/operating/processes.md, on real nodes under load. */
 
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'

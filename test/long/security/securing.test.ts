@@ -1,4 +1,4 @@
-/** Runs the commands of docs/operating/securing.md on an open cluster of real processes, under load. */
+/** Runs the commands of docs/operating/processes.md on an open cluster of real processes, under load. */
 
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import { TestCluster, type TestNode } from '../../support/cluster.ts'
 import { type Ended, freePort, type Running, spawnCli, until } from '../../support/processes.ts'
 import { s3Client } from '../../support/s3/requests.ts'
 
-const page = readFileSync('docs/operating/securing.md', 'utf8').replace(/\\\n\s*/g, '')
+const page = readFileSync('docs/operating/processes.md', 'utf8').replace(/\\\n\s*/g, '')
 
 /** The lines of the shell blocks under a heading. */
 function linesOf(heading: string): string[] {
@@ -169,7 +169,7 @@ describe('securing a running cluster', function () {
     const open = new Load(await connect({ meta: cluster.meta }), 'open')
     loads.push(open)
     for (const line of linesOf('Upgrade')) await type(line)
-    for (const line of linesOf('Issue certificates')) {
+    for (const line of linesOf('Create the certificates')) {
       const nodes = cluster.nodes.filter(({ kind }) => line.includes(` issue ${kind} `))
       if (nodes.length === 0) await type(line)
       for (const { id } of nodes) await type(localized(line, id))

@@ -1,4 +1,4 @@
-/** Moves the cluster of docs/operating/install.md to `holdfast server`, as docs/operating/server.md describes it. */
+/** Moves the cluster of docs/operating/install.md to `holdfast server`, as docs/operating/processes.md describes it. */
 
 import { expect } from 'chai'
 import { filled, Guide } from '../../support/guides/guide.ts'
@@ -17,7 +17,7 @@ requires(...siteRequirements()).describe('the guide to moving from separate proc
   it('moves one machine at a time, and keeps the data and the keys', async () => {
     await installCluster(site)
     await site.own.run('holdfast mb photos; head -c 5000000 /dev/urandom > kept; holdfast put kept photos/kept')
-    const guide = new Guide('server/moving-from-separate-processes')
+    const guide = new Guide('processes/moving-to-holdfast-server')
     await site.run({ machines: 'own', ...guide.next('cert import') })
     const move = guide.next('systemctl disable')
     guide.end()

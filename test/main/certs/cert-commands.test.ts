@@ -1,4 +1,4 @@
-/** `holdfast cert`, and the CA rotation of docs/operating/certificates.md under running servers. */
+/** `holdfast cert`, and the CA rotation of docs/operating/processes.md under running servers. */
 
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { copyFile } from 'node:fs/promises'

@@ -81,7 +81,7 @@ export class NodeDisks {
     const { id: node } = this.node
     const requests = this.#parts.context.machineRequests?.()
     if (this.server === undefined || requests === undefined) {
-      const advice = 'restart it with the right --disk, as "holdfast help disks/separate-nodes" describes'
+      const advice = 'restart it with the right --disk, as "holdfast help processes/disks" describes'
       throw refusal(`node ${node} does not run under holdfast server: ${advice}`)
     }
     return requests.ask(this.server, 'changeDisks', { ...change, node }, change.checkOnly ? undefined : changeMs)

@@ -1,24 +1,24 @@
 /**
  * The directory of `user add --save`: all that an S3 client needs. It works wherever it is copied.
  *
- * Invariant: the directory is new and private, so no file is replaced and no other user reads the key.
+ * Invariant: the directory is new, so no file is replaced. No other user reads the key, but every user reads the CA.
  */
 
-import { lchownSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, lchownSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { shellWord } from '../../base/shell-word.ts'
 import { ioError } from '../../config/private-file.ts'
+import { systemCas } from '../../config/system-cas.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { type CommonOptions, environmentOf, type Surroundings } from '../context.ts'
 import { readFlagFile } from '../flag-file.ts'
-import { trustFiles, trustScript } from './trust-files.ts'
+import { clientFiles, clientFolderMode } from './client-files.ts'
 
 export interface ClientFolder {
   readonly endpoint: string
   /** Throws IO. */
-  write(key: Credentials): void
+  write(user: string, key: Credentials): void
   /** Removes the directory, unless it has its key. */
   close(): void
 }
@@ -44,18 +44,21 @@ export async function createClientFolder(
     throw new StoreError('ALREADY_EXISTS', `--save ${quote(path)} already exists: name a new directory`)
   }
   let isWritten = false
-  const write = ({ accessKeyId, secretAccessKey }: Credentials): void => {
-    const key = { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey }
-    const values = { AWS_ENDPOINT_URL, ...key, AWS_REGION, AWS_DEFAULT_REGION: AWS_REGION }
-    const exports = Object.entries(values).map(([name, value]) => `export ${name}=${shellWord(value)}`)
-    const env = `${[...exports, ...(ca ? [trustScript] : []), 'unset AWS_SESSION_TOKEN'].join('\n')}\n`
-    const files = { env, ...(ca && trustFiles(ca)) }
+  const write = (user: string, key: Credentials): void => {
+    const files = clientFiles({ user, endpoint: AWS_ENDPOINT_URL, region: AWS_REGION, key, ca, publicCas: systemCas() })
     try {
-      for (const [name, text] of Object.entries(files))
-        writeFileSync(join(path, name), text, { mode: name === 'env' ? 0o600 : 0o644, flag: 'wx', flush: true })
+      for (const { name, content, mode } of files) {
+        writeFileSync(join(path, name), content, { mode, flag: 'wx', flush: true })
+      }
+      // A strict umask would hide the CA from a service's user. A filesystem without modes may refuse to change them.
+      if ((statSync(join(path, 'env')).mode & 0o177) === 0) {
+        for (const { name, mode } of files) chmodSync(join(path, name), mode)
+        chmodSync(path, clientFolderMode)
+      }
       // The caller of sudo must be able to copy it.
       if (process.geteuid?.() === 0 && SUDO_UID && SUDO_GID)
-        for (const name of [...Object.keys(files), '']) lchownSync(join(path, name), Number(SUDO_UID), Number(SUDO_GID))
+        for (const name of [...files.map((file) => file.name), ''])
+          lchownSync(join(path, name), Number(SUDO_UID), Number(SUDO_GID))
     } catch (error) {
       throw ioError('write', path, error)
     }

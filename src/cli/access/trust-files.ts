@@ -1,7 +1,6 @@
 /** The files and variables with which the SDKs of each language trust the cluster's CA, and still trust the public ones. */
 
 import { createHash } from 'node:crypto'
-import { systemCas } from '../../config/system-cas.ts'
 
 const certificatePattern = /-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----/g
 
@@ -12,13 +11,30 @@ const certificatePattern = /-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICA
 export const trustScript = `holdfast_dir="$(CDPATH= cd -- "$(dirname -- "\${BASH_SOURCE:-$0}")" && pwd)"
 export AWS_CA_BUNDLE="$holdfast_dir/ca-bundle.pem"
 if [ -f "$AWS_CA_BUNDLE" ]; then
-  export SSL_CERT_FILE="$AWS_CA_BUNDLE" NODE_EXTRA_CA_CERTS="$AWS_CA_BUNDLE"
+  export SSL_CERT_FILE="$AWS_CA_BUNDLE" NODE_EXTRA_CA_CERTS="$AWS_CA_BUNDLE" CURL_CA_BUNDLE="$AWS_CA_BUNDLE"
   export JAVA_TOOL_OPTIONS="\${JAVA_TOOL_OPTIONS:+$JAVA_TOOL_OPTIONS }-Djavax.net.ssl.trustStore=\\"$holdfast_dir/truststore.jks\\""
   export PHP_INI_SCAN_DIR="\${PHP_INI_SCAN_DIR-}:$holdfast_dir"
 else
   echo "$AWS_CA_BUNDLE is missing: read env with bash, or set AWS_CA_BUNDLE" >&2
 fi
 unset holdfast_dir`
+
+/**
+ * What `trustScript` sets, for a directory at `path`, which has no space. libcurl itself reads no variable, but many of its
+ * programs pass on CURL_CA_BUNDLE, and Python's requests reads it too.
+ */
+export function trustVariables(path: string): Record<string, string> {
+  const bundle = `${path}/ca-bundle.pem`
+  return {
+    AWS_CA_BUNDLE: bundle,
+    SSL_CERT_FILE: bundle,
+    NODE_EXTRA_CA_CERTS: bundle,
+    CURL_CA_BUNDLE: bundle,
+    JAVA_TOOL_OPTIONS: `-Djavax.net.ssl.trustStore=${path}/truststore.jks`,
+    // The empty first entry stands for PHP's own directory.
+    PHP_INI_SCAN_DIR: `:${path}`,
+  }
+}
 
 function integer(bytes: number, value: number): Buffer {
   const buffer = Buffer.alloc(bytes)
@@ -47,9 +63,9 @@ function javaTrustStore(certificates: readonly Buffer[]): Buffer {
   return Buffer.concat([body, createHash('sha1').update(password).update('Mighty Aphrodite').update(body).digest()])
 }
 
-/** By file name. `ca` is PEM text. */
-export function trustFiles(ca: string): Record<string, string | Buffer> {
-  const all = [...`${ca}\n${systemCas()}`.matchAll(certificatePattern)]
+/** By file name. Both arguments are PEM text. */
+export function trustFiles(ca: string, publicCas: string): Record<string, string | Buffer> {
+  const all = [...`${ca}\n${publicCas}`.matchAll(certificatePattern)]
   const distinct = new Map(all.map(([pem, base64 = '']) => [base64.replace(/\s/g, ''), pem]))
   return {
     'ca.pem': ca,

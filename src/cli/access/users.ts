@@ -176,7 +176,7 @@ async function addWithRights(
   let rights: string
   try {
     rights = await giveBuckets(run, name, flags)
-    if (added !== undefined) folder?.write(added)
+    if (added !== undefined) folder?.write(name, added)
   } catch (error) {
     // Its secret was never shown. Without the user, the same command works again.
     await users
@@ -194,7 +194,7 @@ async function addWithRights(
   }
   await adviseOnVirtualHost(run, new URL(folder.endpoint).hostname)
   const { save: directory = '' } = flags
-  const use = `Copy that directory to the client, and run there in bash or zsh:\n  . ${shellWord(`${basename(directory)}/env`)}`
+  const use = `Copy that directory to the client, and run there in bash or zsh:\n  . ${shellWord(`${basename(directory)}/env`)}\nFor a service or a container, see "holdfast help clients".`
   run.result(
     { name, accessKeyId: added.accessKeyId, directory, endpoint: folder.endpoint },
     `added user ${name}${rights}\nIts key for ${folder.endpoint} is in ${showName(directory)}.\n${use}`,

@@ -58,7 +58,7 @@ describe('access commands of the command line', () => {
       }
     }
 
-    it('makes the bucket, the grant and a private directory that works elsewhere', async () => {
+    it('makes the bucket, the grant and a directory that works elsewhere', async () => {
       const [saved, moved] = [join(directory, 'app'), join(directory, 'other place')]
       const add = `user add saver --bucket saved --save ${saved}`
       const { out, err } = await run(add, { clientVariables })
@@ -70,7 +70,11 @@ describe('access commands of the command line', () => {
       const [id, secret = '', ca] = String(execFileSync('bash', ['-c', script, 'bash', moved])).split('\n')
       const user = (await json<UserEntry[]>('user ls')).find(({ name }) => name === 'saver')
       expect(user?.grants).to.deep.equal([{ level: 'write', bucket: 'saved', prefix: '' }])
-      expect([id, ca, (await stat(moved)).mode & 0o777]).to.deep.equal([user?.keys[0]?.accessKeyId, 'the CA', 0o700])
+      expect([id, ca, (await stat(join(moved, 'env'))).mode & 0o777]).to.deep.equal([
+        user?.keys[0]?.accessKeyId,
+        'the CA',
+        0o600,
+      ])
       expect(secret).to.have.length.above(16)
       expect(out).not.to.include(secret)
       await fails(add, errorTable.ALREADY_EXISTS.exit, /saver/, { clientVariables })

@@ -195,15 +195,15 @@ needs.describe("long: a team's first year", () => {
   })
 
   it('hears of a dead disk, and replaces it', async () => {
-    const [disks, host] = [new Page('disks'), site.machine(2)]
+    const [recover, host] = [new Page('recover'), site.machine(2)]
     await breakDrive(host, '/disks/a')
     await team.work()
     expect(await untilAlert('DISK_FAILED on machine2'))
       .to.include('/disks/a')
       .and.include('holdfast disk replace')
-    await host.run(disks.command('umount --lazy /disks/a'))
+    await host.run(recover.command('umount --lazy /disks/a'))
     await insertDrive(host, '/disks/a')
-    await host.run(disks.block('mount /disks/a', { 'beta:': 'machine2:' }))
+    await host.run(recover.block('disk replace', { ' b:': ' machine2:' }))
     await team.expectWhole()
     expect(await team.report('disk ls')).to.have.length(6)
   })
@@ -212,7 +212,7 @@ needs.describe("long: a team's first year", () => {
     await site.powerOff(team.servers.shift()!.number)
     await team.work()
     expect(await untilAlert('MACHINE_DOWN on machine1')).to.include('holdfast machine remove machine1')
-    await team.run(new Page('machines').command('holdfast machine remove c', { 'remove c': 'remove machine1' }))
+    await team.run(new Page('recover').command('holdfast machine remove b', { 'remove b': 'remove machine1' }))
     await team.work()
     team.servers.push(await join(4))
     await team.expectWhole()

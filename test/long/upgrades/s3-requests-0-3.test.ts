@@ -80,7 +80,7 @@ describe('the S3 requests that 0.3.0 accepted', function () {
 
   it('has met each intended refusal, and the manual lists it', () => {
     expect([...seen]).to.have.members(Object.keys(intended))
-    const manual = readFileSync('docs/operating/s3-compatibility.md', 'utf8')
+    const manual = readFileSync('docs/operating/upgrade.md', 'utf8')
     for (const words of seen) expect(manual).to.include(`| ${words}`)
   })
 })

@@ -1,5 +1,5 @@
 /**
- * The plain-HTTP set-up of docs/operating/endpoint.md: a cluster, three gateways, two balancers with a virtual address, and a client.
+ * The plain-HTTP set-up of docs/operating/processes.md: a cluster, three gateways, two balancers with a virtual address, and a client.
  * The network is private, so it has the very addresses of the shipped files.
  */
 

@@ -22,8 +22,9 @@ const foreignFlags: Readonly<Record<string, string>> = {
     '--allocation-site-pretenuring --no-allocation-site-pretenuring --invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer --no-parallel-scavenge',
   'docs/TESTING.md':
     '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small --stripes --directory --claims --grep --list',
+  'docs/design/server.md': '--max-semi-space-size',
   'docs/operating/clients.md': '--host-bucket --retention-mode',
-  'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',
+  'docs/operating/install.md': '--import --require --enable-source-maps --volumes',
   'docs/operating/kubernetes.md': '--set --wait',
   'docs/operating/package.md': '--arch --compression --maintainer',
   'docs/operating/s3.md': '--endpoint-url',

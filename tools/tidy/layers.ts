@@ -93,6 +93,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'model/erasure/outlook.ts',
       'model/disks/tolerance.ts',
       'model/objects/undo.ts',
+      'model/replication/webhooks.ts',
       'console/objects/protocol.ts',
       'console/protocol.ts',
       'console/trend.ts',

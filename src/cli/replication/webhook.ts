@@ -25,16 +25,22 @@ interface AddFlags extends CommonOptions {
 
 const manage = () => import('../../replication/webhook/manage.ts')
 
-/** Only the certificates, so that a private key in the same file is not stored. */
-function readCa(path: string): string {
-  const blocks = readFlagFile('--url-ca', path).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [
-    '',
-  ]
+/** Only the certificates, so that a private key in the same text is not stored. `source` names the text in the error. */
+export function certificatesIn(text: string, source: string): string {
+  const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? ['']
   try {
     return blocks.map((block) => new X509Certificate(block).toString()).join('')
   } catch (error) {
-    throw new StoreError('USAGE', `--url-ca ${quote(path)} is not a certificate in PEM format`, { cause: error })
+    throw new StoreError('USAGE', `${source} is not a certificate in PEM format`, { cause: error })
   }
+}
+
+function readCa(path: string): string {
+  return certificatesIn(readFlagFile('--url-ca', path), `--url-ca ${quote(path)}`)
+}
+
+export function newSigningSecret(): string {
+  return randomBytes(32).toString('hex')
 }
 
 /** Undefined if none is given. */
@@ -67,7 +73,7 @@ function add(surroundings: Surroundings, name: string, flags: AddFlags): Promise
   const subscription = subscriptionOf(flags)
   const ca = flags.urlCa === undefined ? undefined : readCa(flags.urlCa)
   const given = givenSecret(flags, surroundings)
-  const signingSecret = given ?? randomBytes(32).toString('hex')
+  const signingSecret = given ?? newSigningSecret()
   return runWithStore(surroundings, flags, async (run) => {
     const { addWebhook } = await manage()
     const added = await addWebhook(run.store, { name, url: flags.url, ca, signingSecret, subscription }, run.limits)

@@ -31,7 +31,7 @@ export function showUndoStatus(undo: UndoStatus): string {
   return bucketsOff === 0 ? reach : `${reach}; off in ${plural(bucketsOff, 'bucket')}`
 }
 
-function showReach({ periodMs, horizonMs, createdMs, limitedBy }: BucketUndo): string {
+export function showReach({ periodMs, horizonMs, createdMs, limitedBy }: BucketUndo): string {
   if (periodMs === 0) return '-'
   return horizonMs <= createdMs
     ? `${showTime(createdMs)}, its creation`

@@ -1,9 +1,12 @@
 /** The JSON of the routes for objects and bucket settings. Names are user input: render them as text. */
 
+import type { WebhookEntry } from '../../replication/webhook/manage.ts'
 import type { RewindStep } from '../../sdk/rewind/types.ts'
 import type { ExpiryPreview } from '../../sdk/api/bucket-types.ts'
 import type { Tags } from '../../sdk/api/object-types.ts'
-import type { BucketUndo } from '../../sdk/undo/types.ts'
+import type { BucketUndo, UndoChanged, UndoList } from '../../sdk/undo/types.ts'
+
+export type { UndoChanged, WebhookEntry }
 
 /** The most objects and folders that one selection names. */
 export const selectedMax = 1000
@@ -75,6 +78,13 @@ export interface SettingReview {
   readonly dangers: readonly string[]
   /** For lifecycle rules, unless a danger says why there is none. */
   readonly expiry?: ExpiryPreview
+}
+
+export type UndoSetting = BucketUndo & Pick<UndoList, 'defaultPeriodMs'>
+
+export interface AddedWebhook {
+  /** No later answer has it. */
+  readonly signingSecret: string
 }
 
 /** A page can be empty and still have a `next`. */

@@ -9,6 +9,8 @@ import { checkRights, listFolders } from '../objects/rights.ts'
 import { countSelection } from '../objects/selection.ts'
 import { shareObject, showSharing } from '../objects/share.ts'
 import { setTags, showTags } from '../objects/tags.ts'
+import { setUndoPeriod, showUndoSetting } from '../objects/undo.ts'
+import { addBucketWebhook, listBucketWebhooks, removeBucketWebhook } from '../objects/webhooks.ts'
 import { listBuckets, listObjects, showObject } from './browse.ts'
 import { calling, type Route } from './route.ts'
 import { download, upload } from './transfers.ts'
@@ -74,6 +76,16 @@ export const objectRoutes: readonly Route[] = [
     path: '/api/bucket/minio-compatible',
     permission: 's3:PutBucketOwnershipControls',
     answer: calling(setMinioCompatible),
+  },
+  { method: 'GET', path: '/api/bucket/undo', permission: 'holdfast:Undo', answer: calling(showUndoSetting) },
+  { method: 'POST', path: '/api/bucket/undo', permission: 'holdfast:Undo', answer: calling(setUndoPeriod) },
+  { method: 'GET', path: '/api/webhooks', permission: 'holdfast:Monitor', answer: calling(listBucketWebhooks) },
+  { method: 'POST', path: '/api/webhook/add', permission: 'holdfast:ManageJobs', answer: calling(addBucketWebhook) },
+  {
+    method: 'POST',
+    path: '/api/webhook/remove',
+    permission: 'holdfast:ManageJobs',
+    answer: calling(removeBucketWebhook),
   },
 
   { method: 'GET', path: '/api/folders', permission: 'authenticated', public: true, answer: calling(listFolders) },

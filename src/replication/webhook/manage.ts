@@ -107,6 +107,18 @@ export async function removeWebhook(store: Store, name: string, limits: CallLimi
   return buckets
 }
 
+/** Removes the rules of one bucket. The webhook goes too, unless other buckets subscribe to it. */
+export async function unsubscribe(store: Store, bucket: string, name: string, limits: CallLimits): Promise<void> {
+  const subscribers = async (): Promise<string[]> => {
+    const { spec, state } = await store.admin.jobs.get({ kind, name }, limits)
+    return openSubscriptions(spec, state).map((one) => one.bucket)
+  }
+  if (!(await subscribers()).includes(bucket))
+    throw new StoreError('NOT_FOUND', `bucket ${bucket} has no rule for webhook ${quote(name)}`)
+  await setRules(store, bucket, name, [], limits)
+  if ((await subscribers()).every((one) => one === bucket)) await store.admin.jobs.remove({ kind, name }, limits)
+}
+
 export async function listWebhooks({ admin }: Store, limits: CallLimits): Promise<WebhookEntry[]> {
   const [{ jobs }, lags] = await Promise.all([admin.jobs.list(limits), admin.jobs.lag(limits)])
   return lags.flatMap(({ kind: of, name, target, state, lagSeconds, lagObjects, error }) => {

@@ -9,11 +9,14 @@ import { ErrorNote, Panel, Pending } from '../labels.tsx'
 import { Action, useReload } from '../manage/forms.tsx'
 import { Breadcrumbs } from '../objects/places.tsx'
 import { type Question, useMay } from '../objects/rights.ts'
+import { useRights } from '../session.ts'
 import { Cors } from './cors.tsx'
 import type { SettingProps } from './editor.tsx'
 import { Lifecycle } from './lifecycle.tsx'
 import { Lock } from './lock.tsx'
 import { Policy } from './policy.tsx'
+import { UndoPeriod } from './undo.tsx'
+import { Webhooks } from './webhooks.tsx'
 
 /** The S3 actions of each setting, after `Get` and `Put`. */
 const actions = {
@@ -70,9 +73,8 @@ function General({ details, mayEdit, reload }: GeneralProps): VNode {
       </Action>
     )
   const minioState = config.minioCompatible ? 'off' : 'on'
-  const facts = describeSettings(details).filter(
-    ([name]) => name in general && !hidden.some((one) => one === general[name]),
-  )
+  const elsewhere: readonly string[] = useRights().may('Monitor') ? [...hidden, 'notifications'] : hidden
+  const facts = describeSettings(details).filter(([name]) => name in general && !elsewhere.includes(general[name]!))
   return (
     <Panel title="General" wide>
       <dl class="facts">
@@ -124,14 +126,16 @@ function General({ details, mayEdit, reload }: GeneralProps): VNode {
 
 export function BucketSettings({ bucket }: { readonly bucket: string }): VNode {
   const [version, reload] = useReload()
+  const rights = useRights()
   const reads = settingQuestions(bucket)
-  const { may, error: rightsError } = useMay([...reads, ...settingQuestions(bucket, 'Put')])
+  const toSubscribe = { action: 'PutBucketNotification', bucket }
+  const { may, error: rightsError } = useMay([...reads, ...settingQuestions(bucket, 'Put'), toSubscribe])
   const isDenied = reads.every((question) => may(question) === false)
   const { value: details, error } = useQuery<BucketDetails>(
     reads.some(may) ? withQuery('/api/bucket', { bucket }) : undefined,
     version,
   )
-  const isShown = (setting: Setting): boolean => details?.hidden?.includes(setting) !== true
+  const isShown = (setting: Setting | 'notifications'): boolean => details?.hidden?.includes(setting) !== true
   const mayPut = (setting: Setting): boolean => may({ action: `Put${actions[setting]}`, bucket }) === true
   // Turning object lock on also turns on versioning.
   const mayEdit = (setting: Setting): boolean =>
@@ -146,6 +150,13 @@ export function BucketSettings({ bucket }: { readonly bucket: string }): VNode {
       {isDenied && <ErrorNote error="You may not read the settings of this bucket." />}
       <div class="panels settings">
         {details !== undefined && <General {...{ details, mayEdit, reload }} />}
+        {details !== undefined && rights.may('Undo') && <UndoPeriod bucket={bucket} />}
+        {details !== undefined && rights.may('Monitor') && (
+          <Webhooks
+            {...{ details, reload }}
+            mayEdit={rights.may('ManageJobs') && isShown('notifications') && may(toSubscribe) === true}
+          />
+        )}
         {details !== undefined &&
           panels.map(
             ([setting, Part]) =>

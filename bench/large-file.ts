@@ -26,7 +26,7 @@ import {
   peakMebibytes,
   runCli,
   runInScratch,
-  startCluster,
+  startFreeingCluster,
 } from './lib/processes.ts'
 import { countOf, wordOf, wordsOf } from './lib/words.ts'
 
@@ -185,7 +185,7 @@ async function main(): Promise<never> {
       await alone(join(root, 'large'), async (scratch) => {
         const plan: Plan = { scratch, gib: Number(values.gib), streamGib: Number(values.stream), write }
         // Deleted objects give their space back at once.
-        const cluster = await startCluster(join(scratch, 'cluster'), ['--port', '17400'], { HOLDFAST_GC_GRACE: '1s' })
+        const cluster = await startFreeingCluster(join(scratch, 'cluster'), ['--port', '17400'])
         if (parts.has('file')) result['file'] = await largeFile(cluster, plan)
         if (parts.has('stream')) result['streams'] = await streams(cluster, plan)
       })

@@ -18,7 +18,15 @@ import { StoreError } from '../src/model/errors.ts'
 import { quote, volumesBucket } from '../src/model/names.ts'
 import { defaultTuning } from '../src/sdk/volumes/engine/tuning.ts'
 import { circumstances, median, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
-import { alone, binPath, cpuSeconds, endProcess, runInScratch, startCluster, stopAtEnd } from './lib/processes.ts'
+import {
+  alone,
+  binPath,
+  cpuSeconds,
+  endProcess,
+  runInScratch,
+  startFreeingCluster,
+  stopAtEnd,
+} from './lib/processes.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 import { cephVersion, startRbd } from './peers/ceph.ts'
 import { freePorts, isOnPath } from './peers/daemons.ts'
@@ -116,7 +124,7 @@ if (missing !== undefined) throw new StoreError('USAGE', `${missing} is not inst
 async function startHoldfast(directory: string, program: string): Promise<Holdfast> {
   const [port] = await freePorts(32)
   const flags = ['--port', `${port}`, '--storage', '3', '--zones', '3', '--s3', 'off', '--console', 'off']
-  const { file } = await startCluster(directory, flags, { HOLDFAST_GC_GRACE: '1s' }, program)
+  const { file } = await startFreeingCluster(directory, flags, '1s', program)
   const store = await connect({ dir: directory })
   stopAtEnd(() => store.close())
   let gateways = 0

@@ -6,7 +6,7 @@ import { prefixOf } from '../../src/cli/bench/bench.ts'
 import type { LoopFigures } from '../../src/cli/bench/closed-loop.ts'
 import { type CommitOperation, connect, type Store } from '../../src/main/index.ts'
 import { pause } from '../lib/figures.ts'
-import { type BenchCluster, outputOf, startCluster, stopAtEnd } from '../lib/processes.ts'
+import { type BenchCluster, outputOf, startFreeingCluster, stopAtEnd } from '../lib/processes.ts'
 import { type BenchStore, figuresOf, type Figures, readSetSize, type Work } from './store.ts'
 import { ProcessWatch } from '../lib/watch.ts'
 
@@ -90,7 +90,7 @@ export interface HoldfastOptions {
 export async function startHoldfast(directory: string, options: HoldfastOptions): Promise<BenchStore> {
   const { name = 'holdfast', port = 17_400, secure = false, cli, recycledBytesMin = 0, profile } = options
   const args = ['--port', `${port}`, '--storage', '3', '--zones', '3', ...(secure ? ['--secure'] : [])]
-  const cluster = await startCluster(directory, args, { HOLDFAST_GC_GRACE: grace }, cli)
+  const cluster = await startFreeingCluster(directory, args, grace, cli)
   const nodeArgs = profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile]
   const store = await connect({ dir: directory })
   stopAtEnd(() => store.close())

@@ -6,7 +6,7 @@ import { closedLoop } from '../../src/cli/bench/closed-loop.ts'
 import { connect, type Store } from '../../src/main/index.ts'
 import { formatScheme } from '../../src/model/erasure/scheme.ts'
 import { median, nowMs, pause, rounded, say } from '../lib/figures.ts'
-import { type BenchCluster, startCluster, stopAtEnd } from '../lib/processes.ts'
+import { type BenchCluster, startFreeingCluster, stopAtEnd } from '../lib/processes.ts'
 import { freePorts } from '../peers/daemons.ts'
 import { type PeerRepair, peerRepair } from '../peers/repair.ts'
 import { type CodedFigures, layout } from './plan.ts'
@@ -182,7 +182,7 @@ class Run {
 async function startRun(directory: string, objects: number): Promise<Run> {
   const [port] = await freePorts(48)
   const args = ['--port', `${port}`, '--storage', `${layout.nodes}`, '--zones', '1']
-  const cluster = await startCluster(directory, args, { HOLDFAST_GC_GRACE: '1s' })
+  const cluster = await startFreeingCluster(directory, args)
   const store = await connect({ dir: directory })
   stopAtEnd(() => store.close())
   return new Run(store, cluster, objects)

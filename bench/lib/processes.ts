@@ -4,6 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { connect } from '../../src/main/index.ts'
 import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
 import { cliPath } from '../../src/main/supervisor/node-process.ts'
 import { memoryOf } from './memory.ts'
@@ -94,6 +95,24 @@ export async function startCluster(
   })
   const file = JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as ClusterFile
   return { directory, cli, file, process: child, stop }
+}
+
+/** Like `startCluster`, for a benchmark that needs the space of its deletes back after `grace`. Undo would keep it. */
+export async function startFreeingCluster(
+  directory: string,
+  args: readonly string[],
+  grace = '1s',
+  cli?: string,
+): Promise<BenchCluster> {
+  const cluster = await startCluster(directory, args, { HOLDFAST_GC_GRACE: grace }, cli)
+  const store = await connect({ dir: directory })
+  try {
+    // An older build has no undo.
+    if ((await store.admin.status()).undo !== undefined) await store.admin.undo.set({ periodMs: 0 })
+  } finally {
+    await store.close()
+  }
+  return cluster
 }
 
 /** Sends `signal` to a child that still runs and waits for its end. */

@@ -39,11 +39,18 @@ export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: Met
         if (owner !== undefined) checkOwner(owner)
         const request = { name, commitId: toHex(entropy.bytes(16)) }
         const json = await changeJson(meta, config, call)
-        // A call of its own, because an older meta node would ignore new fields.
-        const reply = await (owner === undefined && json === '{}'
-          ? meta.call('createBucket', request, call)
-          : newer.call('createConfiguredBucket', { ...request, ...(owner && { owner }), config: json }, call))
-        return bucketEntryOf(present(reply.bucket, 'bucket'))
+        try {
+          // A call of its own, because an older meta node would ignore new fields.
+          const reply = await (owner === undefined && json === '{}'
+            ? meta.call('createBucket', request, call)
+            : newer.call('createConfiguredBucket', { ...request, ...(owner && { owner }), config: json }, call))
+          return bucketEntryOf(present(reply.bucket, 'bucket'))
+        } catch (error) {
+          if (options.ignoreExisting !== true || !isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
+          const existing = (await meta.call('listBuckets', {}, call)).buckets.find((bucket) => bucket.name === name)
+          if (existing === undefined) throw error
+          return bucketEntryOf(existing)
+        }
       }),
     get: (name, options = {}) =>
       traces.within(clock, options, 'get bucket', { bucket: name }, async (call) => {

@@ -47,13 +47,18 @@ describe('real processes: holdfast up', () => {
     return { started, file: JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as ClusterFile }
   }
 
-  it('starts seven processes in two zones, reports readiness, and stops them on exit', async () => {
+  it('starts seven processes in two zones, with undo on, reports readiness, and stops them on exit', async () => {
     const { started, file } = await up()
     expect(file.meta).to.have.length(3)
     expect(file.storage).to.have.length(4)
     expect(new Set(file.storage.map((node) => node.zone)).size).to.equal(2)
     expect((await runCli(['mb', 'bucket', '--dir', directory])).code).to.equal(0)
     expect((await runCli(['put', '-', 'bucket/key', '--write', 'all', '--dir', directory], 'kept')).code).to.equal(0)
+    expect((await runCli(['mb', 'bucket', '--dir', directory])).code).to.equal(4)
+    const again = await runCli(['mb', 'bucket', '--ignore-existing', '--json', '--dir', directory])
+    expect(JSON.parse(again.stdout)).to.include({ name: 'bucket', objects: 1 })
+    expect((await runCli(['defaults', '--dir', directory])).stdout).to.match(/^undo +7d$/m)
+    expect((await runCli(['defaults', 'set', '--undo', 'off', '--dir', directory])).code).to.equal(0)
     started.child.kill('SIGINT')
     const ended = await started.ended
     expect(ended.code, ended.stderr).to.equal(0)
@@ -76,9 +81,10 @@ describe('real processes: holdfast up', () => {
     expect(ended.stderr).to.match(/^holdfast: start the cluster in [^\n]*\n$/)
   })
 
-  it('finds the data again, says when a child dies, and its children end when it is killed', async () => {
+  it('finds the data and the settings again, says when a child dies, and its children end when it is killed', async () => {
     const { started, file } = await up()
     expect((await runCli(['get', 'bucket/key', '-', '--dir', directory])).stdout).to.equal('kept')
+    expect((await runCli(['defaults', '--dir', directory])).stdout).to.match(/^undo +off$/m)
     const [gone, victim] = file.storage
     const removed = await runCli(['node', 'remove', gone?.id as string, '--yes', '--dir', directory])
     expect(removed.code, removed.stderr).to.equal(0)

@@ -49,6 +49,10 @@ interface ChangeFlags extends CommonOptions {
   readonly dryRun?: boolean
 }
 
+interface MakeFlags extends ChangeFlags {
+  readonly ignoreExisting?: boolean
+}
+
 interface RemoveFlags extends ListFlags, ChangeFlags {
   readonly yes?: boolean
   readonly ifMatch?: string
@@ -185,13 +189,14 @@ async function removeTree(run: Run, target: string, flags: RemoveFlags): Promise
   run.result({ bucket, prefix, removed, ...(dryRun ? { dryRun } : {}) }, text)
 }
 
-async function makeBucket(run: Run, bucket: string, { dryRun }: ChangeFlags): Promise<void> {
+async function makeBucket(run: Run, bucket: string, { dryRun, ignoreExisting = false }: MakeFlags): Promise<void> {
   if (dryRun !== true) {
-    const made = await run.store.buckets.create(bucket, run.limits)
-    return run.result(made, `made bucket ${made.name}`)
+    const made = await run.store.buckets.create(bucket, { ...run.limits, ignoreExisting })
+    return run.result(made, ignoreExisting ? `bucket ${made.name} is ready` : `made bucket ${made.name}`)
   }
   checkBucketName(bucket)
   if ((await run.store.buckets.list(run.limits).catch(noneIfDenied)).some(({ name }) => name === bucket)) {
+    if (ignoreExisting) return run.result({ name: bucket, dryRun }, `would leave bucket ${bucket} as it is`)
     throw new StoreError('ALREADY_EXISTS', `bucket ${bucket} already exists`)
   }
   run.result({ name: bucket, dryRun }, `would make bucket ${bucket}`)
@@ -267,8 +272,9 @@ export function addObjectCommands(program: Command, surroundings: Surroundings):
   addRevertCommand(program, surroundings)
   withCommon(program.command('mb <bucket>'))
     .description('make a bucket')
+    .option('-p, --ignore-existing', 'succeed if the bucket exists already')
     .option('--dry-run', dryRunHelp)
-    .action((bucket: string, flags: ChangeFlags) =>
+    .action((bucket: string, flags: MakeFlags) =>
       runWithStore(surroundings, flags, (run) => makeBucket(run, bucket, flags)),
     )
   withCommon(program.command('rb <bucket>'))

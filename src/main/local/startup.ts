@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { securityVersion } from '../../model/access/security.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { undoPeriods } from '../../model/objects/undo.ts'
 import { isAttached } from '../../sdk/admin/attached.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -97,6 +98,7 @@ export class Startup {
         hasAnswered = true
         if (this.#plan.wasSecure === true) await this.#replaceRevoked(store)
         onLeader(status)
+        await this.#turnUndoOn(store, status)
       }
       const complete = status !== undefined && (await this.#addNew(store, status))
       this.#checkDead(status)
@@ -134,6 +136,16 @@ export class Startup {
     for (const id of missing)
       this.#say(`storage node ${id} was removed: it stays unused until "holdfast node activate ${id}"`)
     return true
+  }
+
+  /**
+   * A new cluster gets the default of `server --init`. This runs before cluster.json gets the cluster's id, so the next
+   * start repeats it after an interrupt. An old cluster whose cluster.json was removed shows itself by its buckets.
+   */
+  async #turnUndoOn(store: Store, { undo }: ClusterStatus): Promise<void> {
+    if (this.#plan.clusterId !== '' || undo === undefined) return
+    if (undo.defaultPeriodMs > 0 || undo.bucketsOn + undo.bucketsOff > 0) return
+    await store.admin.undo.set({ periodMs: undoPeriods.defaultMs }, { signal: this.#signal })
   }
 
   /** The nodes restart, because a connection keeps the certificate with which it was opened. */

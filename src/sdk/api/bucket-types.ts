@@ -28,6 +28,8 @@ export interface CreateBucketOptions extends CallLimits {
   readonly owner?: Owner | undefined
   /** `null` leaves out a setting that the cluster gives to new buckets. */
   readonly config?: BucketChange | undefined
+  /** Returns the bucket unchanged if it exists and `list` shows it to the caller, in place of ALREADY_EXISTS. */
+  readonly ignoreExisting?: boolean | undefined
 }
 
 export interface ConfigureBucketOptions extends CallLimits {

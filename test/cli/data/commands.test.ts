@@ -109,6 +109,7 @@ describe('data commands', () => {
     await kit.fails('put -r src nowhere/x --dry-run', 3, 'nowhere')
     await kit.fails('rb photos --dry-run', 4, 'not empty')
     await kit.fails('mb photos --dry-run', 4, 'exists')
+    expect(await kit.ok('mb -p photos --dry-run')).to.include('as it is')
     expect([kit.keys(), tree('.'), read('src/a')]).to.deep.equal([['x/a', 'x/c'], ['src/', 'src/a', 'src/b'], 'src/a'])
   })
 

@@ -1,5 +1,6 @@
 /** What protects against each kind of loss, and when that was last proven. The console shows it too. */
 
+import { isBeyondLoopback } from '../../model/address.ts'
 import { sharedFateOf } from '../../model/archive/location.ts'
 import type { ArchiveStatus } from '../../model/archive/status.ts'
 import { showForecast } from '../../model/disks/space.ts'
@@ -47,7 +48,6 @@ const addArchive = '"holdfast archive add --name NAME --to URL"'
 const unknown: Answer = { state: 'unknown', text: 'the leader is too old to say' }
 const beingChecked: Answer = { state: 'unknown', text: 'the leader is still checking the copies' }
 const notNow: Answer = { state: 'no', text: 'not until the failure above is repaired' }
-const onOneDrive: Answer = { state: 'no', text: 'all copies are on one drive: "holdfast disk add MACHINE:PATH"' }
 
 function ago(ageMs: number): string {
   return `${showAge(Math.max(0, ageMs))} ago`
@@ -59,6 +59,21 @@ function has({ codes, notices }: ClusterStatus, ...names: readonly HealthCodeNam
 
 function nodesInUse({ nodes }: ClusterStatus): ClusterStatus['nodes'] {
   return nodes.filter(({ mode }) => mode !== 'decommissioned')
+}
+
+function isServer({ rescue, lastBackup }: ClusterStatus): boolean {
+  return rescue !== undefined || (lastBackup?.machines.length ?? 0) > 0
+}
+
+/** True for a cluster such as that of `holdfast up`, which no other machine can reach or join. */
+export function isLocalCluster(status: ClusterStatus): boolean {
+  const nodes = [...status.meta, ...status.nodes]
+  return !isServer(status) && nodes.length > 0 && nodes.every(({ address }) => !isBeyondLoopback(address))
+}
+
+/** A local cluster has no server that could add a disk. */
+function needsDrive(status: ClusterStatus, cause = 'all copies are on one drive'): Answer {
+  return { state: 'no', text: isLocalCluster(status) ? cause : `${cause}: "holdfast disk add MACHINE:PATH"` }
 }
 
 /** True while something is down or under-replicated, so that the tolerance is lower than usual. */
@@ -92,7 +107,7 @@ function provenByDrill(what: string, scenarios: readonly string[], facts: Protec
 function showScrubbed({ status: { scrub }, nowMs }: ProtectionFacts): string {
   const times = scrub?.disks.map(({ finishedMs }) => finishedMs) ?? []
   const oldestMs = times.reduce((a, b) => Math.min(a, b), times[0] ?? 0)
-  return oldestMs === 0 ? 'the first scrub has not ended' : `all copies scrubbed ${ago(nowMs - oldestMs)}`
+  return oldestMs === 0 ? 'the copies await their first check' : `all copies verified ${ago(nowMs - oldestMs)}`
 }
 
 /** The leader counts each directory as a disk. Those of one filesystem fail together. */
@@ -101,7 +116,7 @@ function onSharedFilesystems(facts: ProtectionFacts, machinesLost: number): Answ
     disks.map(({ filesystem }) => ({ machine, filesystem })),
   )
   const machineOf = new Map(places.map(({ filesystem, machine }) => [filesystem, machine]))
-  if (machineOf.size < 2) return onOneDrive
+  if (machineOf.size < 2) return needsDrive(facts.status)
   // Whatever survives a machine survives a drive in it.
   return machinesLost > 0 && places.every(({ filesystem, machine }) => machineOf.get(filesystem) === machine)
     ? { state: 'yes', text: `any 1 drive may fail; ${showScrubbed(facts)}` }
@@ -131,10 +146,9 @@ function againstDisk(facts: ProtectionFacts): Answer {
   }
   if (isImpaired(status)) return notNow
   const isShort = nodesInUse(status).flatMap(({ disks }) => disks).length < 2
-  if (has(status, 'DRIVE_SHARED'))
-    return { state: 'no', text: 'some disks share a drive: "holdfast disk add MACHINE:PATH"' }
+  if (has(status, 'DRIVE_SHARED')) return needsDrive(status, 'some disks share a drive')
   return isShort
-    ? onOneDrive
+    ? needsDrive(status)
     : { state: 'no', text: 'some data has no copy on another drive: "holdfast help defaults/replicas"' }
 }
 
@@ -151,8 +165,8 @@ function againstMachine(facts: ProtectionFacts): Answer {
   const members = status.meta.filter(({ role }) => role !== 'learner' && role !== 'witness')
   const survives = tolerance.data.machines > 0 && new Set(members.map(({ machine }) => machine)).size > 1
   if (count < machinesMin) {
-    const isServer = status.rescue !== undefined || (status.lastBackup?.machines.length ?? 0) > 0
-    const join = `${machinesMin - count} more: "holdfast ${isServer ? 'server --join ADDRESS' : 'help server'}"`
+    if (!survives && isLocalCluster(status)) return { state: 'no', text: 'all nodes run on this machine' }
+    const join = `${machinesMin - count} more: "holdfast ${isServer(status) ? 'server --join ADDRESS' : 'help server'}"`
     return survives
       ? { state: 'partly', text: `the data survives, but service stops; add ${join}` }
       : { state: 'no', text: `it needs ${machinesMin} machines; add ${join}` }
@@ -174,12 +188,12 @@ function showFallback({ archives = [] }: ClusterStatus): string {
 
 function againstDelete(facts: ProtectionFacts): Answer {
   const { undo } = facts.status
-  const final = 'only in buckets with versioning'
+  const final = 'without versioning, deletes are final'
   if (undo === undefined) return { state: 'no', text: `${final}; undo needs "holdfast upgrade"` }
   const { bucketsOn, bucketsOff, defaultPeriodMs, horizonMs, limitedBy } = undo
   if (bucketsOn === 0 && (bucketsOff > 0 || defaultPeriodMs === 0)) {
     const command = defaultPeriodMs === 0 ? 'defaults set --undo 7d' : 'bucket undo BUCKET default'
-    return { state: 'no', text: `${final}: "holdfast ${command}"` }
+    return { state: 'no', text: `undo is off; ${final}: "holdfast ${command}"` }
   }
   const reach = horizonMs === 0 ? 'undo is on' : `undo reaches back ${showAge(Math.max(0, facts.nowMs - horizonMs))}`
   const isCut = limitedBy === 'space' || limitedBy === 'metadata'

@@ -6,7 +6,14 @@ import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { showName, wrapped } from '../format.ts'
 import { showWork } from '../tasks/work.ts'
 import { causesFirst, failureOf, showVerdict } from './failure.ts'
-import { noticesOfProtection, type Protection, type ProtectionFacts, protectionOf, showRoom } from './protection.ts'
+import {
+  isLocalCluster,
+  noticesOfProtection,
+  type Protection,
+  type ProtectionFacts,
+  protectionOf,
+  showRoom,
+} from './protection.ts'
 
 type Row = readonly [label: string, text: string]
 
@@ -40,6 +47,10 @@ const stateWords: Readonly<Record<Protection['state'], string>> = {
   no: 'NO',
   unknown: '?',
 }
+
+/** The verdict is about the present, and the lines below it are about losses that have not happened. */
+const healthyWithGaps = 'the cluster works now, but its protection has gaps'
+const localNote = 'this local cluster is for trying Holdfast. To protect real data, see "holdfast help server"'
 
 /** Continues below the start of `text`. A quoted command stays on one line, so that it can be copied. */
 function hanging(prefix: string, text: string, columns: number): string {
@@ -91,18 +102,21 @@ export function showSummary(facts: ProtectionFacts, columns: number): string {
     ['space', showRoom(status)],
     ...(status.work ?? []).slice(0, workShown).map((one): Row => ['running', showWork(one)]),
   ]
-  const losses = protectionOf(facts).map(({ loss, state, text }) =>
+  const protection = protectionOf(facts)
+  const hasGaps = status.verdict === 'healthy' && protection.some(({ state }) => state === 'no' || state === 'partly')
+  const cause = failure?.cause ?? (hasGaps ? healthyWithGaps : undefined)
+  const losses = protection.map(({ loss, state, text }) =>
     hanging(`  ${loss}`.padEnd(lossColumns) + stateWords[state].padEnd(stateColumns), text, columns),
   )
   const hasFindings = status.codes.length + status.notices.length > 0
   return [
-    hanging('', failure === undefined ? verdict : `${verdict}: ${failure.cause}`, columns),
+    hanging('', cause === undefined ? verdict : `${verdict}: ${cause}`, columns),
     ...showRows([...ofFailure, ...ofCluster], columns),
     '',
     'protected against',
     ...losses,
     '',
-    ...showRows(noticeRows(status), columns),
+    ...showRows([['note', isLocalCluster(status) ? localNote : ''], ...noticeRows(status)], columns),
     `"holdfast status --details" shows everything${hasFindings ? ', and "holdfast doctor" gives advice' : ''}`,
   ].join('\n')
 }

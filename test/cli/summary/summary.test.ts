@@ -76,7 +76,7 @@ describe('the summary of the status', () => {
       'space   36 GiB more fit; 2.0 GiB stored in 12 objects',
       '',
       'protected against',
-      '  a disk          yes     any 1 disk may fail; all copies scrubbed 4 days ago',
+      '  a disk          yes     any 1 disk may fail; all copies verified 4 days ago',
       '  a machine       yes     any 1 machine may fail; drill passed 9 days ago',
       '  a wrong delete  yes     undo reaches back 7 days; drill passed 2 days ago',
       '  the site        yes     archived 10 min ago; restore rehearsed 3 days ago',
@@ -95,6 +95,32 @@ describe('the summary of the status', () => {
     expect(protection('a wrong delete', { undo: undefined })).to.match(/^no: .*"holdfast upgrade"/)
     expect(protection('the site', { archives: undefined })).to.match(/^no: .*"holdfast archive add /)
     expect(protection('a machine', {})).to.match(/^yes: .*not proven: "holdfast drill lose-machine --live"/)
+  })
+
+  it('says why a healthy cluster has a NO, and advises nothing that a local cluster cannot do', () => {
+    const text = (change: object): string => showSummary({ status: cluster(change), drills: noDrills, nowMs }, 200)
+    const gaps = /^healthy: the cluster works now, but its protection has gaps\n/
+    expect(text({ archives: [] }))
+      .to.match(gaps)
+      .and.not.include('local cluster')
+    expect(text({ archives: [{ ...archive, late: true }] })).to.match(gaps)
+
+    const address = '127.0.0.1:7400'
+    const local = {
+      nodes: [node('a', { address, disks: [{}] })],
+      meta: [{ machine: 'a', address }],
+      tolerance: { ...counts(0, 0), data: counts(0, 0), metadata: counts(0, 0) },
+    }
+    expect(text(local)).to.match(gaps)
+    expect(text(local)).to.match(
+      /a disk +NO +all copies are on one drive\n +a machine +NO +all nodes run on this machine\n/,
+    )
+    expect(text(local)).to.match(/^note +this local cluster .*"holdfast help server"$/m)
+    // `server --single` listens on loopback too.
+    expect(text({ ...local, rescue: {} }))
+      .to.match(gaps)
+      .and.include('"holdfast disk add')
+      .and.not.include('local cluster')
   })
 
   it('does not count a metadata backup, a restored archive or an unfinished one as a copy of the site', () => {

@@ -33,9 +33,9 @@ describe('the gate', () => {
     expect(gate.flatMap(({ command }) => command)).to.include.members(flags)
   })
 
-  it('has a row for each guarantee of the README', () => {
-    const section = /^## Guarantees$([^]*?)^## /m.exec(readFileSync('README.md', 'utf8'))?.[1] ?? ''
-    const subjects = [...section.matchAll(/^\| (.*?) \|/gm)].slice(2).map(([, subject]) => subject)
+  it('has a row for each guarantee of the manual', () => {
+    const page = readFileSync('docs/GUARANTEES.md', 'utf8')
+    const subjects = [...page.matchAll(/^\| (.*?) \|/gm)].slice(2).map(([, subject]) => subject)
     expect(Object.keys(guarantees)).to.deep.equal(subjects)
   })
 

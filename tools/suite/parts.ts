@@ -17,7 +17,7 @@ import {
 } from './part.ts'
 import { shardOf } from './slices.ts'
 
-/** For each guarantee of the README, its tests on real processes. The gate fails if one of them is skipped. */
+/** For each guarantee of docs/GUARANTEES.md, its tests on real processes. The gate fails if one of them is skipped. */
 export const guarantees: Readonly<Record<string, readonly string[]>> = {
   Durability: ['real/write-concerns', 'real/disk-kill'],
   Integrity: ['real/corruption'],
@@ -25,7 +25,9 @@ export const guarantees: Readonly<Record<string, readonly string[]>> = {
   'Machine failure': ['long/address/three-servers'],
   'Metadata loss': ['long/backups/lose-metadata'],
   'Old or damaged metadata': ['real/server-rollback', 'real/server-meta-damage'],
-  'Site failure': ['long/drills/lose-site', 'long/drills/lose-everything'],
+  'Wrong delete': ['long/drills/wrong-delete'],
+  'Loss of all machines': ['long/drills/lose-everything'],
+  'Site failure': ['long/drills/lose-site'],
   Clocks: ['long/metadata/wrong-clock'],
   Volumes: ['long/drills/kill-volume-gateway'],
   'Full data disks': ['long/space/space'],
@@ -47,6 +49,7 @@ const s3Clients = 'long/s3/s3-clients'
 export const mainCases: Readonly<Record<string, readonly string[]>> = {
   'long/address/three-servers': ['takes the address once that is repaired', 'silent-machine'],
   'long/drills/lose-site': ['fails over and back'],
+  'long/drills/wrong-delete': ['asks first, and then passes'],
   'long/install/install': ['npm pack of this build'],
   'long/install/install-server': ['makes a cluster under systemd', 'serves S3 on every machine'],
   'long/migration/migrate': ['keeps versions, markers'],

@@ -1,5 +1,5 @@
 /**
- * Help topics: the pages of docs/operating and docs/reference, and two of docs/. The package ships them beside dist/.
+ * Help topics: the pages of docs/operating and docs/reference, and three of docs/. The package ships them beside dist/.
  *
  * A topic is a page (`nodes`) or one of its sections (`nodes/drain`). A slash separates them because some shells treat
  * `#` as a pattern.
@@ -12,11 +12,12 @@ import type { Terminal } from '../progress.ts'
 const docs = new URL('../../../../docs/', import.meta.url)
 const folders = ['operating', 'reference']
 /** The pages for users in docs/ itself. The others there are about the code. */
-const topPages = ['SECURITY.md', 'VOLUMES.md']
+const topPages = ['GUARANTEES.md', 'SECURITY.md', 'VOLUMES.md']
 /** Pages whose file name is not a usable topic. */
 const renamed = new Map([
   ['operating/README', 'operating'],
   ['reference/configuration', 'options'],
+  ['GUARANTEES', 'guarantees'],
   ['SECURITY', 'security'],
   ['VOLUMES', 'volumes'],
 ])
@@ -67,7 +68,7 @@ export function topicNames(): string[] {
 
 /**
  * The topics under the headings of the manual's index, in its order. A topic is in the first section that links to it.
- * Those that no section links to come first.
+ * Those that no section links to come last.
  */
 export function topicGroups(): { title: string; topics: string[] }[] {
   const index = new URL('README.md', docs)
@@ -77,7 +78,7 @@ export function topicGroups(): { title: string; topics: string[] }[] {
     const linked = [...section.matchAll(/\]\(([^)#]+\.md)/g)].map(([, path = '']) => topicOf(path))
     return { title: section.slice(0, section.indexOf('\n')), topics: linked.filter((topic) => left.delete(topic)) }
   })
-  return [{ title: 'General', topics: [...left] }, ...groups].filter(({ topics }) => topics.length > 0)
+  return [...groups, { title: 'General', topics: [...left] }].filter(({ topics }) => topics.length > 0)
 }
 
 /** The headings of a Markdown page, with their offsets and the anchors that GitHub gives them. */
@@ -124,7 +125,7 @@ export function commandSectionOf(reference: string): string | undefined {
 export function withHelpCommands(terminal: Terminal): Terminal {
   const replace = (text: string): string =>
     text.replace(
-      /(?<=[ (])docs\/(?:(?:operating|reference)\/[\w-]+|SECURITY|VOLUMES)\.md(#[\w-]+)?/g,
+      /(?<=[ (])docs\/(?:(?:operating|reference)\/[\w-]+|GUARANTEES|SECURITY|VOLUMES)\.md(#[\w-]+)?/g,
       (path) => `"holdfast help ${topicOf(path)}"`,
     )
   return new Proxy(terminal, {

@@ -88,12 +88,16 @@ describe('help', () => {
     expect([...groups.values()].flat().sort()).to.deep.equal(topicNames())
     const headings = {
       General: 'operating',
-      Start: 'server',
+      Start: 'local',
       Use: 'volumes',
       Operate: 'security',
       Reference: 'options',
     }
     for (const [heading, topic] of Object.entries(headings)) expect(groups.get(heading), heading).to.include(topic)
+    expect([...groups][0]).to.eql([
+      'Every operator',
+      ['server', 'clients', 'users', 'alerts', 'undo', 'archive', 'recover', 'upgrade'],
+    ])
     expect(groups.has('Internals')).to.equal(false)
   })
 

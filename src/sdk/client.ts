@@ -28,6 +28,7 @@ import { createBuckets } from './buckets.ts'
 import { createChangeFeed } from './changes.ts'
 import { createReplica } from './replica/replica.ts'
 import { Rewinder } from './rewind/rewind.ts'
+import { createUndo } from './undo/undo.ts'
 import { createUploads } from './uploads/uploads.ts'
 import { DownloadReports } from './usage/download-reports.ts'
 import { createUsage } from './usage/usage.ts'
@@ -232,6 +233,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
     rewind: new Rewinder(upload, () => store),
+    undo: createUndo(upload, () => store),
     replica: createReplica(deps),
     volumes: volumes.volumes,
     erasure: createErasure(env, meta, upload.version),

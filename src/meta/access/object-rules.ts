@@ -234,7 +234,7 @@ export function versionListNeeds({
   prefix,
   delimiter,
   limit,
-}: Omit<holdfast.v1.ListVersionsRequest, 'skipsCurrent' | 'withKeptOf' | 'lossQuery'>): Need[] {
+}: Omit<holdfast.v1.ListVersionsRequest, 'skipsCurrent' | 'withKeptOf' | 'lossQuery' | 'onlyChanged'>): Need[] {
   checkBucketName(bucket)
   const listing = onListing(bucket, prefix.slice(0, keyBytesMax + 1), delimiter.slice(0, keyBytesMax), limit)
   return [{ ...listing, action: 's3:ListBucketVersions', effect: { listsKeys: true } }]

@@ -87,6 +87,24 @@ export async function listFoldedVersions(
   return out
 }
 
+/** Puts the current version before the others of each key. The key `after` had it on an earlier page. */
+export async function withCurrent(
+  queries: MetaQueries,
+  bucket: number,
+  old: readonly (ListedVersion | CommonPrefix)[],
+  after: string,
+): Promise<(ListedVersion | CommonPrefix)[]> {
+  const objects = await Promise.all(
+    old.map(async (one, at) =>
+      'isPrefix' in one || one.key === (old[at - 1]?.key ?? after) ? undefined : queries.object(bucket, one.key),
+    ),
+  )
+  return old.flatMap((one, at) => {
+    const object = objects[at]
+    return object === undefined ? [one] : [listed(one.key, { object, isMarker: false, replacedMs: 0 }), one]
+  })
+}
+
 /** A key's current version comes before its history. A kept version has the place of its sequence. */
 function earlier(current: ListedVersion | undefined, old: ListedVersion | undefined): ListedVersion | undefined {
   if (current === undefined || old === undefined) return current ?? old

@@ -2,7 +2,7 @@
 
 import { massDeleteKeys, massDeleteRecord } from '../../core/meta/mass-delete/schema.ts'
 import { isPostdated } from '../../core/meta/time/hold.ts'
-import { lossIn, type Selection } from '../../core/meta/undo/forgotten.ts'
+import { lossDuring, lossIn, type Selection, type Span } from '../../core/meta/undo/forgotten.ts'
 import { forgottenOf } from '../../core/meta/undo/queue.ts'
 import { clusterUndoOf, pastMs, queueOf, undoOf } from '../../core/meta/undo/read.ts'
 import { sumOfLosses, uncountedLoss, type UndoLoss } from '../../model/objects/undo.ts'
@@ -40,4 +40,16 @@ function gapOf(points: MetaPoints, { name, number }: Bucket, atMs: number, nowMs
 export function lossOf(points: MetaPoints, bucket: Bucket, selection: Selection, nowMs: number): UndoLoss | undefined {
   const counted = lossIn(forgottenOf(points.records, bucket.number), selection)
   return sumOfLosses(counted, gapOf(points, bucket, selection.atMs, nowMs))
+}
+
+/** Without a pause, the span begins no earlier than the period, so that versions which have expired do not count. */
+export function lossOfSpan(
+  points: MetaPoints,
+  { name, number }: Bucket,
+  span: Span,
+  nowMs: number,
+): UndoLoss | undefined {
+  const { records } = points
+  const atMs = span.pauseMs > 0 ? span.atMs : Math.max(span.atMs, nowMs - undoOf(records, name, number).periodMs)
+  return lossDuring(forgottenOf(records, number), { ...span, atMs })
 }

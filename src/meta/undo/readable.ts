@@ -65,7 +65,7 @@ export async function findUnreadable(
   const found: number[] = []
   let [budget, checked] = [plannedChunksMax, 0]
   for (const [position, { key, versionId, modifiedMs, removedMs }] of entries.entries()) {
-    if ((modifiedMs ?? 0) > lossQuery.atMs || (removedMs ?? 0) <= lossQuery.atMs) continue
+    if ((modifiedMs ?? 0) > (lossQuery.untilMs || lossQuery.atMs) || (removedMs ?? 0) <= lossQuery.atMs) continue
     const object = findKept(deps.machine.points.records, bucket, key ?? '', versionId ?? '')?.object
     if (object === undefined || object.chunks > budget) continue
     budget -= object.chunks

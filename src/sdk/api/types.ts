@@ -10,6 +10,7 @@ import type { UsageCalls } from '../usage/types.ts'
 import type { ApplyFile, ApplyOptions, ApplyResult } from '../apply/types.ts'
 import type { ImportUsersOptions, ImportUsersResult, MinioArchive } from '../import-users/types.ts'
 import type { Rewind } from '../rewind/types.ts'
+import type { Undo } from '../undo/restore-types.ts'
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
 import type {
@@ -298,6 +299,8 @@ export interface Store extends ChangeFeed {
   readonly buckets: Buckets
   /** Lists a versioned bucket as it was at a past time, and returns it to that time. */
   readonly rewind: Rewind
+  /** Lists what was deleted or overwritten, and brings it back without a time. */
+  readonly undo: Undo
   /** Multipart uploads. */
   readonly uploads: Uploads
   /** Pairs a bucket with one in another cluster, and imports that one's versions. */

@@ -1,4 +1,4 @@
-/** The public types of undo (docs/operating/undo.md). */
+/** The public types of `store.admin.undo` (docs/operating/undo.md). Those of `store.undo` are in restore-types.ts. */
 
 import type { UndoLimit } from '../../model/objects/undo.ts'
 import type { CallLimits } from '../api/call-limits.ts'

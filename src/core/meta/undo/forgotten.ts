@@ -35,6 +35,11 @@ function foldersOf(prefix: string): number[] {
   return names.map((name) => (crc32c(utf8(name)) >>> 0) + 1)
 }
 
+/** True if `foldersOf` describes all of the prefix. */
+function isHashedFolder(prefix: string): boolean {
+  return /(^|\/)$/.test(prefix) && prefix.split('/').length <= foldersMax + 1
+}
+
 function pathOf(key: string): number[] {
   return [...foldersOf(key), noSubfolder].slice(0, foldersMax)
 }
@@ -104,7 +109,7 @@ export function withGroups(before: readonly ForgottenGroup[], added: readonly Fo
 /** Counts the forgotten versions that were current at the time. Undefined if there is none. */
 export function lossIn(groups: readonly ForgottenGroup[], { atMs, prefix, exact }: Selection): UndoLoss | undefined {
   const wanted = exact ? pathOf(prefix) : foldersOf(prefix)
-  const isFolder = !exact && /(^|\/)$/.test(prefix) && prefix.split('/').length === wanted.length + 1
+  const isFolder = !exact && isHashedFolder(prefix)
   const hit = groups.filter(
     ({ written, replaced, path }) =>
       written.fromMs <= atMs &&
@@ -139,4 +144,33 @@ export function forgottenSince(
     total.bytes += Math.ceil(share * bytes)
   }
   return total
+}
+
+/** The changes of a burst, which may have begun before `atMs` with pauses of up to `pauseMs`. */
+export interface Span extends Selection {
+  readonly untilMs: number
+  readonly pauseMs: number
+}
+
+/** Counts the forgotten versions that stopped being current in the span. Undefined if there is none. */
+export function lossDuring(groups: readonly ForgottenGroup[], span: Span): UndoLoss | undefined {
+  const { prefix, untilMs, pauseMs } = span
+  const wanted = foldersOf(prefix)
+  const isFolder = isHashedFolder(prefix)
+  const hit: ForgottenGroup[] = []
+  let [fromMs, atLeast, isCertain] = [span.atMs, 0, pauseMs > 0]
+  for (const group of groups.toSorted((a, b) => b.replaced.toMs - a.replaced.toMs)) {
+    const { written, replaced, path } = group
+    if (replaced.toMs <= fromMs - pauseMs || replaced.fromMs > untilMs) continue
+    if (commonPath(path, wanted).length < Math.min(path.length, wanted.length)) continue
+    hit.push(group)
+    // A longer group may have a pause inside. One that took away its own writes is no part of a burst.
+    isCertain &&= replaced.toMs - replaced.fromMs <= pauseMs && written.toMs < replaced.fromMs
+    if (isCertain && isFolder && path.length >= wanted.length) atLeast += group.versions
+    if (pauseMs > 0) fromMs = Math.min(fromMs, replaced.fromMs)
+  }
+  if (hit.length === 0) return undefined
+  const { versions, written, replaced } = hit.reduce(merged)
+  const times = { firstWrittenMs: written.fromMs, lastWrittenMs: written.toMs, firstReplacedMs: replaced.fromMs }
+  return { atLeast, atMost: versions, ...times }
 }

@@ -1,5 +1,7 @@
 /** The calls for versions and attributes: ListVersions, UpdateObject and RemoveObjects. */
 
+import { utf8 } from '../../../base/bytes.ts'
+import { crc32c } from '../../../base/crc32c.ts'
 import { checkVersionId, shownVersionId } from '../../../core/meta/objects/versions.ts'
 import { readOnlyMessage } from '../../../core/meta/replica/guards.ts'
 import type { Removal } from '../../../core/meta/schema/attributes.ts'
@@ -9,7 +11,7 @@ import { s3Version } from '../../../model/objects/attributes.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { ListImage } from '../../state/list-images.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
-import { listFoldedVersions } from '../../state/version-list.ts'
+import { listFoldedVersions, withCurrent } from '../../state/version-list.ts'
 import type { Caller } from '../callers.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireVersion } from '../proposals.ts'
@@ -22,7 +24,7 @@ import { queueOf, undoOf } from '../../../core/meta/undo/read.ts'
 import { isKeptId, undoVersion } from '../../../model/objects/undo.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import { horizonsAt } from '../../control/undo/reach.ts'
-import { lossOf } from '../../undo/loss.ts'
+import { lossOf, lossOfSpan } from '../../undo/loss.ts'
 import { findUnreadable } from '../../undo/readable.ts'
 import { watchWrite } from '../../alerts/mass-delete/calls.ts'
 
@@ -95,7 +97,9 @@ function reachOf(
   const { horizonMs } = horizonsAt(points, nowMs)(undoOf(points.records, bucket, withKeptOf), queue)
   if (!lossQuery) return { horizonMs }
   const selection = { atMs: safeCounter(lossQuery.atMs, 'at_ms'), prefix, exact: lossQuery.exact }
-  const loss = lossOf(points, { name: bucket, number: withKeptOf }, selection, nowMs)
+  const untilMs = safeCounter(lossQuery.untilMs, 'until_ms')
+  const span = { ...selection, untilMs, pauseMs: safeCounter(lossQuery.pauseMs, 'pause_ms') }
+  const loss = (untilMs === 0 ? lossOf : lossOfSpan)(points, { name: bucket, number: withKeptOf }, span, nowMs)
   return { horizonMs, loss: loss ? { ...loss, atMost: loss.atMost ?? 0, isUncounted: loss.atMost === null } : {} }
 }
 
@@ -104,21 +108,25 @@ async function versionPage(
   request: holdfast.v1.ListVersionsRequest,
   caller: Caller,
 ): Promise<holdfast.v1.ListVersionsReply.$Properties> {
-  const { prefix, after, afterVersionId, delimiter, skipsCurrent } = request
+  const { prefix, after, afterVersionId, delimiter, skipsCurrent, onlyChanged } = request
   const withKept = request.withKeptOf > 0
   const { bucket, limit } = await checkListing(queries, request, withKept ? { number: request.withKeptOf } : undefined)
   if (!withKept || !isKeptId(afterVersionId)) checkVersionId(afterVersionId, (await queries.cluster())?.version)
-  const range = { prefix, after, afterVersionId, skipsCurrent, withKept, limit: limit + 1 }
+  const range = { prefix, after, afterVersionId, skipsCurrent: skipsCurrent || onlyChanged, withKept, limit: limit + 1 }
   const listed = await listFoldedVersions(queries, bucket, range, delimiter, () => caller.check())
-  const entries = listed.slice(0, limit).map((one): holdfast.v1.ObjectEntry.$Properties => {
-    if ('isPrefix' in one) return one
-    const { versionId, isMarker: isDeleteMarker, replacedMs } = one
-    const entry = Object.assign(s3Entry(one.key, one.object), { versionId, isDeleteMarker, replacedMs })
-    if (skipsCurrent) entry.overheadBytes = one.object.size - (entry.size ?? 0)
-    if (!withKept) return entry
-    const { removedMs = 0, removedIndex = 0 } = one.kept ?? {}
-    return Object.assign(entry, { removedMs, removedIndex, hasNoAcl: one.object.attributes?.acl === undefined })
-  })
+  const page = listed.slice(0, limit)
+  const entries = (onlyChanged ? await withCurrent(queries, bucket, page, after) : page).map(
+    (one): holdfast.v1.ObjectEntry.$Properties => {
+      if ('isPrefix' in one) return one
+      const { versionId, isMarker: isDeleteMarker, replacedMs } = one
+      const entry = Object.assign(s3Entry(one.key, one.object), { versionId, isDeleteMarker, replacedMs })
+      if (skipsCurrent) entry.overheadBytes = one.object.size - (entry.size ?? 0)
+      if (onlyChanged) entry.dataId = crc32c(utf8(one.object.manifest)) >>> 0
+      if (!withKept) return entry
+      const { removedMs = 0, removedIndex = 0 } = one.kept ?? {}
+      return Object.assign(entry, { removedMs, removedIndex, hasNoAcl: one.object.attributes?.acl === undefined })
+    },
+  )
   const last = listed.length > limit ? entries.at(-1) : undefined
   return { entries, next: last?.key ?? '', nextVersionId: last?.versionId ?? '' }
 }

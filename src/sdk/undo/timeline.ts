@@ -1,0 +1,58 @@
+/** Counts changes by time in bounded memory. A slot is a second for the last hour, and doubles with its age. */
+
+import type { ChangeRange } from './restore-types.ts'
+
+const hourMs = 3_600_000
+
+/** The changes of one kind in one slot. */
+export interface Slot {
+  readonly kind: ChangeRange['kind']
+  /** The slot spans 2 ** level seconds. */
+  readonly level: number
+  firstMs: number
+  lastMs: number
+  count: number
+  undone: number
+  bytes: number
+  /** The date of the newest version that they took away. */
+  writtenMs: number
+  /** The key of a single change, or the folder that several share. */
+  path: string
+}
+
+export type Timeline = Map<number, Slot>
+
+const kinds = { delete: 0, overwrite: 1, restore: 2 } as const
+const levelsMax = 64
+
+export function levelOf(ageMs: number): number {
+  return ageMs <= hourMs ? 0 : Math.ceil(Math.log2(ageMs / hourMs))
+}
+
+export function folderOf(path: string): string {
+  return path.slice(0, path.lastIndexOf('/') + 1)
+}
+
+export function commonFolder(a: string, b: string): string {
+  let folder = folderOf(a)
+  while (!b.startsWith(folder)) folder = folderOf(folder.slice(0, -1))
+  return folder
+}
+
+/** The timeline may keep and change `slot`. */
+export function addSlot(timeline: Timeline, slot: Slot): void {
+  const at = (Math.floor(slot.firstMs / (1000 * 2 ** slot.level)) * levelsMax + slot.level) * 3 + kinds[slot.kind]
+  const known = timeline.get(at)
+  if (known === undefined) return void timeline.set(at, slot)
+  known.firstMs = Math.min(known.firstMs, slot.firstMs)
+  known.lastMs = Math.max(known.lastMs, slot.lastMs)
+  known.count += slot.count
+  known.undone += slot.undone
+  known.bytes += slot.bytes
+  known.writtenMs = Math.max(known.writtenMs, slot.writtenMs)
+  known.path = commonFolder(known.path, slot.path)
+}
+
+export function byTime(slots: Iterable<Slot>): Slot[] {
+  return [...slots].sort((a, b) => a.firstMs - b.firstMs)
+}

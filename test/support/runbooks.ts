@@ -169,6 +169,7 @@ export const runbooks: readonly Runbook[] = [
   ['restore', { by: 'test/real/backup.test.ts' }],
   ['restore **', { by: 'test/real/backup.test.ts' }],
   ['sync', { by: 'test/cli/data/sync.test.ts' }],
+  ['sync *', { by: 'test/real/export-sync.test.ts' }],
   ['sync **', { by: 'test/cli/data/sync.test.ts' }],
   ['doctor --report *', { by: 'test/real/server-day-two.test.ts' }],
   ...['drill status', 'drill stop'].map(

@@ -11,6 +11,7 @@ import { separateOnly } from '../support/hints/server-advice.ts'
 
 /** Flags of other programs, by the start of the paths that name them without their program. */
 const foreignFlags: Readonly<Record<string, string>> = {
+  'src/cli/access/client-files.ts': '--env-file',
   'src/drills/schedule.ts': '--now',
   'src/main/drill/fault-injectors.ts': '--quiet --file --detach',
   'src/main/server/systemd/':

@@ -194,7 +194,7 @@ async function addWithRights(
   }
   await adviseOnVirtualHost(run, new URL(folder.endpoint).hostname)
   const { save: directory = '' } = flags
-  const use = `Copy that directory to the client, and run there in bash or zsh:\n  . ${shellWord(`${basename(directory)}/env`)}\nFor a service or a container, see "holdfast help clients".`
+  const use = `Copy that directory to the client, and run there in bash or zsh:\n  . ${shellWord(`${basename(directory)}/env`)}\nFor a service or a container, see "holdfast help clients/services-and-containers".`
   run.result(
     { name, accessKeyId: added.accessKeyId, directory, endpoint: folder.endpoint },
     `added user ${name}${rights}\nIts key for ${folder.endpoint} is in ${showName(directory)}.\n${use}`,

@@ -13,6 +13,7 @@ import { type PutFlags, putOptions, withPutOptions } from '../put-options.ts'
 import { checkedRange } from '../ranges.ts'
 import { type Entry, fileEntry, listObjects, listTree, nothingBelow } from './transfer/entries.ts'
 import { Filter, type FilterFlags, refuseFilter, withFilter } from './filter.ts'
+import { warnOfExport } from './from-export/marker.ts'
 import { encodeName, joinPath, quotePath, showPath } from './local/names.ts'
 import {
   checkBucket,
@@ -270,6 +271,7 @@ async function copy(surroundings: Surroundings, request: Request): Promise<void>
     const advice = `write ${target.text}/NAME, or ${target.text}/ to keep the name`
     throw usage(`${quotePath(target.text)} names no object: ${advice}`)
   }
+  if (!isSingle) warnOfExport(surroundings, source)
   // The commit id already protects an upload, so a script that runs thousands of them uses no session.
   const sessions = source.kind === 'remote'
   await runWithPlaces(surroundings, flags, [source, target], sessions, (run, stores) => {

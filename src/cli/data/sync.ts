@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
-import { type CommonOptions, type Run, type Surroundings, withCommon } from '../context.ts'
+import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { type Entry, listTree } from './transfer/entries.ts'
 import { Filter, type FilterFlags, withFilter } from './filter.ts'
 import { encodeName, joinPath, quotePath, showPath } from './local/names.ts'
@@ -19,6 +19,7 @@ import {
   type Stores,
 } from './places.ts'
 import { type Totals, Transfer } from './transfer/transfer.ts'
+import { exportAround, warnOfExport } from './from-export/marker.ts'
 import { fileError } from './local/files.ts'
 import { examples, plural, showBytes, showSingleZone } from '../format.ts'
 import { type PutFlags, putOptions } from '../put-options.ts'
@@ -115,16 +116,32 @@ async function runSync(surroundings: Surroundings, from: string, to: string, fla
       'not done: --delete removes what only the destination has: preview with --dry-run, then give --yes',
     )
   }
+  warnOfExport(surroundings, source)
   await runWithPlaces(surroundings, flags, [source, target], true, (run, stores) =>
     syncPlaces(run, stores, source, target, flags),
   )
 }
 
+/** Only an export needs no destination, because its list names each bucket and key. */
+async function syncExport(surroundings: Surroundings, from: string, flags: SyncFlags): Promise<void> {
+  const root = exportAround(from)
+  if (root !== resolve(from)) {
+    const advice =
+      root === undefined
+        ? `${quotePath(from)} is no export that this user can read, and only an export needs none`
+        : `for a whole export, give its own directory, ${quotePath(root)}`
+    throw new StoreError('USAGE', `missing required argument 'destination': ${advice}`)
+  }
+  if (flags.delete === true) throw new StoreError('USAGE', '--delete needs a destination: an export deletes nothing')
+  const { importExport } = await import('./from-export/run.ts')
+  await runWithStore(surroundings, flags, (run) => importExport(run, root, flags))
+}
+
 export function addSyncCommand(program: Command, surroundings: Surroundings): void {
-  withFilter(withCommon(program.command('sync <source> <destination>')))
+  withFilter(withCommon(program.command('sync <source> [destination]')))
     .description('make the destination match the source; run it again to resume')
     .option('--delete', 'after all copies succeeded, remove what only the destination has; needs --yes')
-    .option('--yes', 'confirm --delete')
+    .option('--yes', 'confirm --delete; for an export: replace objects that differ, and accept changed files')
     .option('--replicas <n>', 'replicas of each chunk in a cluster, 1 to 8 (default: 3)')
     .option(
       '--write <concern>',
@@ -135,13 +152,19 @@ export function addSyncCommand(program: Command, surroundings: Surroundings): vo
       'after',
       `
 Each side is bucket/prefix, holdfast://host:port[,host:port]/bucket/prefix in
-another cluster, or a directory, which begins with "/" or ".". ${examples(
+another cluster, or a directory, which begins with "/" or ".".
+
+The directory of "holdfast export" needs no destination. Its objects return to
+their buckets, with their keys, content types, metadata and tags.${examples(
         'holdfast sync ./photos photos/2026',
         'holdfast sync photos/2026 /mnt/copy --delete --dry-run',
         'holdfast sync photos holdfast://10.1.0.1:7400,10.1.0.2:7400/photos',
+        'holdfast sync /mnt/out',
       )}`,
     )
-    .action((source: string, destination: string, flags: SyncFlags) =>
-      runSync(surroundings, source, destination, flags),
+    .action((source: string, destination: string | undefined, flags: SyncFlags) =>
+      destination === undefined
+        ? syncExport(surroundings, source, flags)
+        : runSync(surroundings, source, destination, flags),
     )
 }

@@ -8,10 +8,12 @@ import { plainSizeOf, s3EtagOf, versionIdOf } from '../../core/meta/objects/vers
 import { keys } from '../../core/meta/schema/keys.ts'
 import type { ObjectRecord } from '../../core/meta/schema/records.ts'
 import { StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
 import { quote, volumesBucket } from '../../model/names.ts'
+import { volumesFolder } from '../../model/rescue/export-names.ts'
 import { StoredVolume } from '../objects/volumes.ts'
 import { type Bucket, bucketsOf, objectsOf, type StoredObject } from '../objects/walk.ts'
-import { mayBeFolder, safePath, volumesFolder } from './paths.ts'
+import { mayBeFolder, safePath } from './paths.ts'
 import type { ExportFile, ObjectFacts } from './target.ts'
 
 /** The objects of one bucket whose keys begin with `prefix`. */
@@ -57,6 +59,10 @@ export async function rangesOf(records: Table, wanted: readonly string[]): Promi
 
 function factsOf(record: ObjectRecord): ObjectFacts {
   const { contentType, metadata, attributes } = record
+  // Only such an object's etag can be computed from its file.
+  const hasPlainChunks =
+    (attributes?.encryption ?? attributes?.parts ?? attributes?.s3Etag) === undefined &&
+    record.chunks === Math.ceil(record.size / limits.chunkBytesDefault)
   return {
     etag: s3EtagOf(record),
     versionId: versionIdOf(record),
@@ -64,6 +70,8 @@ function factsOf(record: ObjectRecord): ObjectFacts {
     metadata: Object.fromEntries(metadata.pairs().map(({ name, value }) => [name, value])),
     tags: attributes?.tags ?? {},
     headers: attributes?.headers ?? {},
+    ...(attributes?.encryption && { encryption: attributes.encryption.kind }),
+    ...(hasPlainChunks && { contentTag: toHex(record.etag) }),
   }
 }
 

@@ -3,8 +3,6 @@
 import { utf8Length } from '../../base/bytes.ts'
 import { isCleanPath } from '../../model/names.ts'
 
-/** No bucket has such a name, so the export's own files and folders all begin with an underscore. */
-export const volumesFolder = '_volumes'
 const segmentBytesMax = 255
 
 /** Undefined if the path would leave its folder, would name the file of another key, or is too long. */

@@ -1,5 +1,6 @@
 /** The port through which an export writes its files. */
 
+import type { EncryptionKind } from '../../model/objects/attributes.ts'
 import type { Piece } from '../objects/volumes.ts'
 
 type Pairs = Readonly<Record<string, string>>
@@ -12,6 +13,9 @@ export interface ObjectFacts {
   readonly metadata?: Pairs
   readonly tags?: Pairs
   readonly headers?: Pairs
+  readonly encryption?: EncryptionKind
+  /** What the SDK's `contentTag` gives for the bytes, if the metadata tells that. */
+  readonly contentTag?: string
 }
 
 export interface ExportFile {

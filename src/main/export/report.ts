@@ -1,11 +1,14 @@
 /** Prints what an export has returned, and what it could not. The failures are streamed, because there may be millions. */
 
+import { resolve } from 'node:path'
+import { shellWord } from '../../base/shell-word.ts'
 import type { Surroundings } from '../../cli/context.ts'
 import { plural, showBytes, showName, showTime } from '../../cli/format.ts'
 import { type Coverage, lacksNothing } from '../../export/coverage.ts'
 import type { Export, Failure } from '../../export/run/run.ts'
+import { ownNames } from '../../model/rescue/export-names.ts'
+import { typedCommand } from '../process/typed-command.ts'
 import type { Origin } from './sources.ts'
-import { ownNames } from './target/layout.ts'
 import { failureLine } from './target/list.ts'
 
 /** With a target, whose list has them all. */
@@ -66,6 +69,12 @@ function coverageLines({ origin, coverage }: Result): string[] {
   return [...lines, `These disks of the cluster were not given. ${after}, so add them before you wipe them:`, ...shown]
 }
 
+function wayBack(into: string): string {
+  // The files are readable only for the user who exported them.
+  const sudo = process.geteuid?.() === 0 && process.env['SUDO_UID'] !== undefined ? 'sudo ' : ''
+  return `To store these objects in a cluster again, run: ${sudo}${typedCommand()} sync ${shellWord(resolve(into))}`
+}
+
 export async function printText({ writeOut }: Surroundings, result: Result): Promise<void> {
   const { run, coverage, into, renamed, outdated } = result
   const print = (line: string): Promise<void> => writeOut(Buffer.from(`${showName(line)}\n`))
@@ -86,6 +95,7 @@ export async function printText({ writeOut }: Surroundings, result: Result): Pro
     await print(`Set aside ${plural(outdated, 'file')} of deleted or replaced objects, in ${into}/${ownNames.renamed}.`)
   if (renamed > 0) await print(`${plural(renamed, 'object')} got another name, in ${into}/${ownNames.renamed}.`)
   if (into !== undefined) await print(`${into}/${ownNames.list} lists each key with its file or its failure.`)
+  if (into !== undefined) await print(wayBack(into))
   for (const line of coverageLines(result)) await print(line)
   if (disks.size > 0) await print('Add these disks with --disk, and repeat the command:')
   for (const [disk, held] of [...disks].sort((a, b) => b[1] - a[1]))

@@ -11,6 +11,7 @@ import { Export } from '../../export/run/run.ts'
 import { noTarget } from '../../export/run/target.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import { ownNames } from '../../model/rescue/export-names.ts'
 import { resolveTime } from '../../sdk/rewind/time.ts'
 import type { ExportFlags } from './flags.ts'
 import { exportEnv, scratchStores } from './drivers.ts'
@@ -18,8 +19,8 @@ import { checkHoldsNoSource, makeScratch, outsideOf } from './places.ts'
 import { lossOf, originLine, printJson, printText, type Result } from './report.ts'
 import { checkSource, type Opening, type OpenMetadata } from './sources.ts'
 import { DirectoryTarget, TargetError } from './target/directory.ts'
-import { gapsOfEarlierRuns, knownIndexOf, standingOf } from './target/earlier-runs.ts'
-import { checkContinues, ownNames, readMarker } from './target/layout.ts'
+import { gapsOfEarlierRuns, knownIndexOf, standingOf, unfinishedAfter } from './target/earlier-runs.ts'
+import { checkContinues, readMarker } from './target/layout.ts'
 import type { Name } from './target/list.ts'
 
 interface Session extends Pick<Opening, 'signal' | 'defer'> {
@@ -67,10 +68,15 @@ async function exportAll(wanted: readonly string[], flags: ExportFlags, session:
   // With --at, the later changes may all be after that time.
   const knownIndex =
     atMs === undefined ? Math.max(earlier?.knownIndex ?? 0, knownIndexOf(run.coverage, origin.index)) : 0
-  const record = async (isWhole: boolean): Promise<void> => {
+  const record = async (isWhole: boolean, isFinished = false): Promise<void> => {
     const hasTriedAll = isWhole || (standing === 'same' && before?.hasTriedAll === true)
     const newest = standing === 'older' ? before : { incarnation: origin.incarnation, index: origin.index, hasTriedAll }
-    await target?.saveMarker({ ...marker, newest, knownIndex })
+    await target?.saveMarker({
+      ...marker,
+      newest,
+      knownIndex,
+      unfinished: unfinishedAfter(earlier, wanted, isFinished),
+    })
   }
   await record(false)
   if (standing !== 'older') await target?.setAsideOutdated(run.items(), (name) => isWanted(name, wanted, metadata))
@@ -80,13 +86,13 @@ async function exportAll(wanted: readonly string[], flags: ExportFlags, session:
     if (flags.disk !== undefined) tell(`${search}. That can take hours. Ctrl-C keeps what is done.`)
   })
   await target?.finish(run.failures())
-  await record(wanted.length === 0 && lacksNothing(run.coverage))
-  tell()
   const left = target?.earlierFailures ?? 0
+  const ofEarlier = gapsOfEarlierRuns(earlier, standing, origin.index, left + (target?.added ?? 0))
+  await record(wanted.length === 0 && lacksNothing(run.coverage), lacksNothing(run.coverage) && ofEarlier.length === 0)
+  tell()
   const missing = `an earlier run could not return ${plural(left, 'further object')}: ${ownNames.list} lists them`
   if (left > 0) warn(surroundings, missing)
   const warnings = [...metadata.warnings(), ...(left > 0 ? [missing] : [])]
-  const ofEarlier = gapsOfEarlierRuns(earlier, standing, origin.index, left + (target?.added ?? 0))
   const result: Result = {
     origin,
     run,

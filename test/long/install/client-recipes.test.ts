@@ -151,6 +151,48 @@ requires(ageingNeeds()).describe('the recipes for S3 clients', function (this: M
     }
   })
 
+  const isRoot = { root: process.geteuid?.() === 0 }
+  const libcurl = `$c = curl_init(getenv('AWS_ENDPOINT_URL') . '/readyz'); curl_setopt($c, CURLOPT_RETURNTRANSFER, true);
+    curl_exec($c); echo 'libcurl ', curl_errno($c), "\\n";`
+
+  /** Runs a root shell with a strict umask. Its changes to /etc and /usr/local stay in its namespace. */
+  async function onClient(script: string): Promise<string> {
+    const prepare = `mkdir -p layers; mount -t tmpfs tmpfs layers
+      for dir in /etc /usr/local/share; do
+        mkdir -p layers/upper$dir layers/work$dir
+        mount -t overlay overlay -o lowerdir=$dir,upperdir=$PWD/layers/upper$dir,workdir=$PWD/layers/work$dir $dir
+      done
+      cat hosts > /etc/hosts; mount -t tmpfs tmpfs /mnt; cp -r saved /mnt/app; cd /mnt; umask 077
+      sudo() { (umask 022; "$@"); }
+      service() { setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; }`
+    const shell = ['env', '-i', 'PATH=/usr/sbin:/usr/bin', `LIBCURL=${libcurl}`, 'bash', '-ec', `${prepare}\n${script}`]
+    const { code, stdout, stderr } = await spawnProgram('unshare', ['--mount', ...shell], { cwd: machine.path('.') })
+      .ended
+    expect(code, stdout + stderr).to.equal(0)
+    return stdout
+  }
+
+  requires(isRoot, 'setpriv', 'curl', 'php').it("a service's user reads the CA, but not the secret", async () => {
+    const use = `service curl -fsS -o /dev/null -w 'curl %{http_code}\\n' "$AWS_ENDPOINT_URL/readyz"; service php -r "$LIBCURL"`
+    const ways = {
+      shell: '. app/env',
+      // systemd reads quoted values as a shell does.
+      systemd: `${recipeOf('services-and-containers')}\nset -a; . /etc/holdfast-clients/app/systemd.env`,
+      docker: `mkdir -m 755 /etc/holdfast-clients; cp -a app /etc/holdfast-clients
+        while IFS= read -r line; do [[ $line = '#'* ]] || export "$line"; done < app/docker.env`,
+    }
+    for (const [way, setUp] of Object.entries(ways)) {
+      const leaks = 'service grep -rls -e "$AWS_SECRET_ACCESS_KEY" /mnt /etc/holdfast-clients || true'
+      expect(await onClient(`${setUp}\n${use}\n${leaks}`), way).to.equal('curl 200\nlibcurl 0\n')
+    }
+  })
+
+  requires(isRoot, 'setpriv', 'php').it('libcurl, in a program that passes on no variable', async () => {
+    const use = 'service php -n -d extension=curl -r "$LIBCURL"'
+    const output = await onClient(`. app/env; ${use}\n(${recipeOf('libcurl')}) > /dev/null\n${use}`)
+    expect(output).to.equal('libcurl 60\nlibcurl 0\n')
+  })
+
   requires('aws').it('aws', async () => {
     expect(await follow('aws-cli')).to.include('9000000 cat.jpg')
     await expectStored('2026/cat.jpg')

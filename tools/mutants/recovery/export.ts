@@ -100,6 +100,12 @@ export const exportRules: readonly Mutant[] = [
   ]),
   mutant('export rule 10: a deleted file keeps its name', directory, target, ['await this.#setAside(listed);', '']),
   mutant(
+    'export rule 11: a deleted object is stored again',
+    'cli/data/from-export/list.js',
+    { by: 'test', file: 'test/cli/data/export-list.test.js' },
+    ['line.outdated !== true && ', ''],
+  ),
+  mutant(
     'history rule 13: a restore hides its gap',
     'server/restore/restore-node.js',
     { by: 'test', file: 'test/server/restore/restore.test.js' },

@@ -44,3 +44,10 @@ export function gapsOfEarlierRuns(
   const advice = 'repeat the command of that earlier run, which keeps the files of this one that are still current'
   return [{ kind: 'earlier-run', problem, advice }]
 }
+
+/** What the target may still lack, so that `sync` does not call it complete. A finished run settles all that it includes. */
+export function unfinishedAfter(earlier: Marker | undefined, wanted: readonly string[], isFinished: boolean): string[] {
+  const own = wanted.length === 0 ? [''] : wanted.map((name) => (name.includes('/') ? name : `${name}/`))
+  const all = [...new Set([...(earlier?.unfinished ?? []), ...own])]
+  return isFinished ? all.filter((name) => !own.some((prefix) => name.startsWith(prefix))) : all
+}

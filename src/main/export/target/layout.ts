@@ -9,13 +9,7 @@ import { ignoring } from '../../../drivers/fs/folder.ts'
 import { parsedObject } from '../../../model/archive/spec.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
-
-export const ownNames = {
-  marker: '_export.json',
-  list: '_objects.jsonl',
-  renamed: '_renamed',
-  partial: '_partial',
-} as const
+import { ownNames } from '../../../model/rescue/export-names.ts'
 
 /** The run with the latest metadata so far. */
 export interface NewestRun {
@@ -35,6 +29,8 @@ export interface Marker {
   readonly newest?: NewestRun | undefined
   /** The disks of some run have shown that the cluster reached this entry. */
   readonly knownIndex?: number | undefined
+  /** The buckets and prefixes of the runs that were interrupted or had incomplete metadata. "" stands for all. */
+  readonly unfinished?: readonly string[] | undefined
 }
 
 function refusal(root: string, problem: string): StoreError {
@@ -64,7 +60,7 @@ async function markerIn(root: string): Promise<Marker | undefined> {
     if (names.every((name) => name === 'lost+found' || name === ownNames.partial)) return undefined
     throw refusal(root, 'has other files')
   }
-  const { clusterId, at, atMs, newest, knownIndex }: Partial<Marker> =
+  const { clusterId, at, atMs, newest, knownIndex, unfinished }: Partial<Marker> =
     parsedObject(await readFile(join(root, ownNames.marker), 'utf8')) ?? {}
   if (typeof clusterId !== 'string') throw refusal(root, `has a damaged ${ownNames.marker}`)
   const isRun = [newest?.incarnation, newest?.index].every((field) => Number.isSafeInteger(field))
@@ -74,6 +70,7 @@ async function markerIn(root: string): Promise<Marker | undefined> {
     ...(typeof atMs === 'number' && { atMs }),
     ...(isRun && { newest }),
     ...(typeof knownIndex === 'number' && { knownIndex }),
+    ...(Array.isArray(unfinished) && { unfinished: unfinished.map(String) }),
   }
 }
 

@@ -16,8 +16,8 @@ import type { Failure } from '../../../export/run/run.ts'
 import type { ObjectFacts } from '../../../export/run/target.ts'
 import { scratchKeys } from '../../../export/scratch.ts'
 import { parsedObject } from '../../../model/archive/spec.ts'
+import { ownNames } from '../../../model/rescue/export-names.ts'
 import type { Kv } from '../../../ports/kv.ts'
-import { ownNames } from './layout.ts'
 
 const batchLines = 2048
 const pieceChars = 256 * 1024

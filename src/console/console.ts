@@ -49,6 +49,7 @@ export interface ConsoleOptions {
   readonly liveDrills?: Shared['liveDrills']
   /** Asked at each use, because the gateway may start later. Without one, the page offers no links. */
   readonly gateway?: Shared['gateway'] | undefined
+  readonly clients?: Shared['clients']
   /** The polling interval while a page is open. Default 1 s. */
   readonly everyMs?: number | undefined
 }
@@ -90,6 +91,7 @@ export class Console {
       drills: (drills ?? liveDrills) === undefined ? undefined : new DrillManager(drills),
       liveDrills,
       gateway: options.gateway ?? (() => undefined),
+      clients: options.clients,
       readOnly: isOpen && cluster.readOnly,
       open: { feeds: 0, transfers: [] },
     }

@@ -4,8 +4,9 @@
  */
 
 import type { DrillPhase, LoadSlice, ScenarioSummary, TimelinePoint } from '../drills/types.ts'
+import type { ArchivePoint } from '../model/archive/state.ts'
 import type { GroupEntry } from '../sdk/access/identity-types.ts'
-import type { PolicyEntry, UserEntry } from '../sdk/api/access-types.ts'
+import type { NewKey, PolicyEntry, UserEntry } from '../sdk/api/access-types.ts'
 import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-types.ts'
 import type { VersionEntry } from '../sdk/api/object-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
@@ -88,8 +89,10 @@ export interface HistoryPage {
 export interface TaskView {
   readonly id: number
   /** The view that shows it. */
-  readonly view: 'alerts' | 'machines' | 'migrations' | 'replication' | 'volumes'
+  readonly view: 'alerts' | 'archive' | 'machines' | 'migrations' | 'replication' | 'volumes'
   readonly title: string
+  /** The bucket that it fills. */
+  readonly bucket?: string
   /** `warned`: it ran to its end and found a problem, which `output` describes. */
   readonly state: 'running' | 'done' | 'warned' | 'failed'
   /** What the command line would print. Long output lacks its middle. */
@@ -121,6 +124,26 @@ export interface ParkedPage {
   /** The first hundred. */
   readonly parked: readonly { readonly key: string; readonly versionId: string; readonly reason: string }[]
   readonly more: boolean
+}
+
+export interface PointsPage {
+  /** Newest first. */
+  readonly points: readonly Pick<ArchivePoint, 'id' | 'timeMs' | 'state' | 'objects' | 'bytes'>[]
+  readonly total: number
+  /** The points that are damaged, or need another master key. They are not listed. */
+  readonly unreadable: number
+  readonly warnings: readonly string[]
+}
+
+/** A job of `archive get`. */
+export interface ArchiveRestore {
+  readonly into: string
+  readonly source: string
+  readonly hasEnded: boolean
+  readonly readBytes: number
+  /** Null until the job has counted them. */
+  readonly bytes: number | null
+  readonly error: string
 }
 
 export interface VolumesPage {
@@ -181,6 +204,25 @@ export interface NodeOutcome {
 /** What a stored policy names and Holdfast lacks. */
 export interface Warned {
   readonly warnings?: readonly string[]
+}
+
+/** What an S3 client needs beside its key. */
+export interface ClientSettings {
+  readonly endpoint: string
+  readonly region: string
+  /** PEM text. Absent if the endpoint needs no CA of the cluster. */
+  readonly ca?: string | undefined
+}
+
+/** The only answer that has the secret. It has either `client` or `clientError`. */
+export interface CreatedKey extends NewKey, Warned {
+  readonly client?: ClientSettings & {
+    /** The server does not know its own name, so its certificate may lack the endpoint's host. */
+    readonly isBrowserHost: boolean
+    /** The folder of `user add --save`, as a ZIP file in base64. */
+    readonly folder: { readonly name: string; readonly zip: string }
+  }
+  readonly clientError?: string
 }
 
 export interface AccessPage {

@@ -3,9 +3,11 @@
 import { render, type VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { Group } from './access/groups.tsx'
+import { Archives } from './archive/archive.tsx'
 import { Drills } from './drills.tsx'
 import { Incidents, IncidentView } from './incidents.tsx'
 import { type Live, useLive } from './live.ts'
+import { Navigation } from './navigation.tsx'
 import { Objects } from './objects.tsx'
 import { toList, under, useMay } from './objects/rights.ts'
 import { Alerts } from './operations/alerts.tsx'
@@ -36,17 +38,19 @@ interface ViewEntry {
   readonly needsLogin?: true
 }
 
+/** The views of the first day come first. */
 const views: readonly ViewEntry[] = [
   { name: 'Overview', at: '', needs: ['Monitor'] },
-  { name: 'Incidents', at: 'incidents', needs: ['Monitor'] },
-  { name: 'Alerts', at: 'alerts', needs: ['Monitor'], changes: true, needsLogin: true },
   { name: 'Objects', at: 'objects', needs: [] },
-  { name: 'Volumes', at: 'volumes', needs: [] },
+  { name: 'Archive', at: 'archive', needs: ['Monitor'] },
+  { name: 'Access', at: 'access', needs: ['ReadAccess'], changes: true },
+  { name: 'Machines', at: 'machines', needs: ['Monitor'] },
+  { name: 'Alerts', at: 'alerts', needs: ['Monitor'], changes: true, needsLogin: true },
+  { name: 'Incidents', at: 'incidents', needs: ['Monitor'] },
   { name: 'Replication', at: 'replication', needs: ['Monitor'] },
   { name: 'Migrations', at: 'migrations', needs: ['Monitor'] },
-  { name: 'Machines', at: 'machines', needs: ['Monitor'] },
+  { name: 'Volumes', at: 'volumes', needs: [] },
   { name: 'Quotas', at: 'quotas', needs: ['Quotas'], changes: true },
-  { name: 'Access', at: 'access', needs: ['ReadAccess'], changes: true },
   { name: 'Drills', at: 'drills', needs: ['Monitor'] },
   { name: 'My keys', at: 'keys', needs: [], needsLogin: true },
 ]
@@ -73,6 +77,7 @@ function View({ route, live, uploads }: ViewProps): VNode {
   if (view === 'incidents') {
     return id === undefined ? <Incidents state={live.state} /> : <IncidentView id={id} state={live.state} />
   }
+  if (view === 'archive') return <Archives state={live.state} isAdding={id === 'add'} />
   if (view === 'tasks') return <BackgroundTasks />
   if (view === 'drills') return <Drills />
   if (view === 'machines' || view === 'nodes') return <Machines state={live.state} />
@@ -141,13 +146,7 @@ function Page({ user, onLogout }: { readonly user: string; readonly onLogout: ()
         <a class="brand" href={linkTo()}>
           Holdfast
         </a>
-        <nav aria-label="Views">
-          {offered.map(({ name, at }) => (
-            <a key={at} href={linkTo(at)} aria-current={view === at ? 'page' : undefined}>
-              {name}
-            </a>
-          ))}
-        </nav>
+        <Navigation views={offered} current={view} />
         <p class="now" role="status">
           {hasStatus && (
             <>

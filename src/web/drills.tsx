@@ -31,8 +31,8 @@ const points: readonly (readonly [TimelineName, string])[] = [
   ['T0', 'failure'],
   ['T1', 'detected'],
   ['T2', 'repair started'],
-  ['T3', 'replicas restored and verified'],
-  ['T4', 'latency back to normal'],
+  ['T3', 'copies restored and verified'],
+  ['T4', 'speed back to normal'],
 ]
 
 interface Followed {

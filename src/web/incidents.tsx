@@ -16,20 +16,20 @@ export interface Step {
 
 /** T2 and T3 of the failures that need no repair. */
 const withoutRepair: Partial<Record<Incident['kind'], readonly [string, string]>> = {
-  'meta-leader': ['new leader elected', 'writes resumed'],
-  gateway: ['remaining gateways counted', 'a gateway serves'],
+  'meta-leader': ['another machine took charge', 'writes resumed'],
+  gateway: ['remaining S3 servers counted', 'S3 answers again'],
   replication: ['delivery resumed', 'caught up'],
   webhook: ['delivery resumed', 'caught up'],
 }
 
 function stepsOf(incident: Incident): readonly Step[] {
-  const [decided, verified] = withoutRepair[incident.kind] ?? ['repair started', 'replicas restored and verified']
+  const [decided, verified] = withoutRepair[incident.kind] ?? ['repair started', 'copies restored and verified']
   return [
     { name: 'T0', what: 'last seen healthy', atMs: incident.lastGoodMs },
     { name: 'T1', what: 'detected', atMs: incident.detectedMs },
     { name: 'T2', what: decided, atMs: incident.decidedMs },
     { name: 'T3', what: verified, atMs: incident.verifiedMs },
-    { name: 'T4', what: 'latency back to normal', atMs: incident.steadyMs },
+    { name: 'T4', what: 'speed back to normal', atMs: incident.steadyMs },
   ]
 }
 
@@ -67,10 +67,10 @@ const kinds: Readonly<Record<Incident['kind'], string>> = {
   node: 'node',
   disk: 'disk',
   zone: 'zone',
-  'meta-leader': 'meta leader',
-  corruption: 'corrupt chunks on',
+  'meta-leader': 'metadata server',
+  corruption: 'damaged data on',
   cluster: 'cluster',
-  gateway: 'gateway',
+  gateway: 'S3 server',
   replication: 'replication rule',
   webhook: 'webhook',
   machine: 'machine',
@@ -225,10 +225,10 @@ export function IncidentView({ id, state }: { readonly id: string; readonly stat
 function IncidentDetails({ incident }: { readonly incident: Incident }): VNode {
   const { open, cause, lastGoodMs, chunksAtRisk, bytesAtRisk, chunksRepaired, bytesRepaired } = incident
   const ofChunks = [
-    ['At risk', `${plural(chunksAtRisk, 'chunk')}, about ${showBytes(bytesAtRisk)}`],
+    ['At risk', `${plural(chunksAtRisk, 'piece')}, about ${showBytes(bytesAtRisk)}`],
     ['Repaired', `${showCount(chunksRepaired)}, ${showBytes(bytesRepaired)}`],
     ['Verified', `${showCount(incident.chunksVerified)}, ${showCount(incident.chunksUnverified)} pending`],
-    ['Lost', plural(incident.chunksLost, 'chunk')],
+    ['Lost', plural(incident.chunksLost, 'piece')],
   ]
   const facts = [
     ['State', open ? 'open' : 'closed'],

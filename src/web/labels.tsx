@@ -65,6 +65,39 @@ export function Panel({ title, note, wide, children }: PanelProps): VNode {
   )
 }
 
+/** What only some operators need. */
+export function Details({
+  summary,
+  children,
+}: {
+  readonly summary: string
+  readonly children: ComponentChildren
+}): VNode {
+  return (
+    <details>
+      <summary>{summary}</summary>
+      {children}
+    </details>
+  )
+}
+
+/** Names with their values. A pair without a value is left out. */
+export function Pairs({ pairs }: { readonly pairs: readonly (readonly [string, string | null | undefined])[] }): VNode {
+  return (
+    <dl class="pairs">
+      {pairs.map(
+        ([name, text]) =>
+          text && (
+            <div key={name + text}>
+              <dt>{name.charAt(0).toUpperCase() + name.slice(1)}</dt>
+              <dd>{text}</dd>
+            </div>
+          ),
+      )}
+    </dl>
+  )
+}
+
 interface TableProps {
   readonly label: string
   /** Column names. A trailing "#" marks a numeric column, and a "!" a column of buttons. */

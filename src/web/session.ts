@@ -45,14 +45,18 @@ export type Right =
   | 'ReadAccess'
   | 'ManageAccess'
   | 'Undo'
+  | 'Backup'
 
 export interface Rights {
   readonly may: (right: Right) => boolean
   /** False on a read-only console. */
   readonly canChange: boolean
+  readonly canManageArchives: boolean
 }
 
 export function useRights(): Rights {
   const { user, readOnly } = useContext(SessionContext)
-  return { may: (right) => user?.actions.includes(`holdfast:${right}`) === true, canChange: !readOnly }
+  const may = (right: Right): boolean => user?.actions.includes(`holdfast:${right}`) === true
+  const canManageArchives = !readOnly && may('ManageJobs') && may('Backup') && may('ManageAccess')
+  return { may, canChange: !readOnly, canManageArchives }
 }

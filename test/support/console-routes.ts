@@ -78,6 +78,9 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(admins, false, 'POST /api/rule/pause', 'POST /api/rule/resume', 'POST /api/migration/cancel'),
   ...rows(admins, false, 'POST /api/migration/plan', 'POST /api/migration/start'),
   ...rows(admins, false, 'POST /api/migration/verify', 'POST /api/migration/finish'),
+  ...rows(admins, false, 'GET /api/archives/points', 'GET /api/archives/restores'),
+  ...rows(admins, false, ...['add', 'run', 'rehearse', 'pause', 'resume'].map((name) => `POST /api/archives/${name}`)),
+  ...rows(admins, false, ...['remove', 'get', 'result', 'cancel'].map((name) => `POST /api/archives/${name}`)),
   ...rows(monitors, false, 'GET /api/alerts'),
   ...rows(operators, false, 'POST /api/alert/mute'),
   ...rows(

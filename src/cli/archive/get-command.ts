@@ -80,9 +80,14 @@ async function follow(run: Run, into: string): Promise<Job> {
   }
 }
 
-async function get(run: Run, into: string, spec: GetSpec): Promise<void> {
-  const { jobs } = run.store.admin
+export async function get(run: Run, into: string, spec: GetSpec): Promise<void> {
   await start(run, into, spec)
+  await finish(run, into)
+}
+
+/** Waits for the job, prints its result and removes it. */
+export async function finish(run: Run, into: string): Promise<void> {
+  const { jobs } = run.store.admin
   const job = await follow(run, into)
   const { failure, found, passedPoints = [] } = getStateOf(job)
   const missing: { key: string; versionId: string; reason: string }[] = []
@@ -114,7 +119,7 @@ async function get(run: Run, into: string, spec: GetSpec): Promise<void> {
 }
 
 /** Also frees a bucket whose job is gone, as in a restored cluster. */
-async function cancel(run: Run, into: string): Promise<void> {
+export async function cancel(run: Run, into: string): Promise<void> {
   const { store, limits } = run
   const hadJob = await store.admin.jobs.remove(getJobName(into), limits).then(() => true, ignoring('NOT_FOUND'))
   const pairing = await store.replica.pairing(into, limits).catch(ignoring('NOT_FOUND', 'INVALID_ARGUMENT'))

@@ -15,7 +15,10 @@ function hostOf(endpoint: string): string {
   return URL.canParse(endpoint) ? new URL(endpoint).hostname : ''
 }
 
-async function endpointOf({ request, caller, shared }: Context, limits: CallLimits): Promise<string | undefined> {
+export async function endpointOf(
+  { request, caller, shared }: Context,
+  limits: CallLimits,
+): Promise<string | undefined> {
   // `checkCaller` has checked the header.
   const own = (request.headers['host'] ?? '').replace(/:\d+$/, '')
   const given = shared.gateway(request.headers['host'])?.endpoint

@@ -13,6 +13,8 @@ export interface ZipEntry {
   readonly name: string
   readonly size: number
   readonly modifiedMs: number
+  /** The permissions of a file. Default 644. */
+  readonly mode?: number
 }
 
 /** A field with its largest value says that the real one is in a ZIP64 record. */
@@ -81,7 +83,7 @@ function centralHeader(entry: ZipEntry, crc: number, offset: number): Buffer {
   // Info-ZIP misreads an extra field that has only some of these values.
   const isLarge = size >= max32 || offset >= max32
   const extra = isLarge ? zip64Extra(size, size, offset) : zip64Extra()
-  const mode = name.endsWith('/') ? 0o040755 : 0o100644
+  const mode = name.endsWith('/') ? 0o040755 : 0o100000 | (entry.mode ?? 0o644)
   return Buffer.concat([
     record([4, 0x02014b50], [2, madeBy]),
     described(entry, crc, isLarge ? max32 : size, extra),

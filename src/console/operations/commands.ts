@@ -8,11 +8,13 @@
 import { Readable } from 'node:stream'
 import type { Run, Surroundings } from '../../cli/context.ts'
 import { Progress } from '../../cli/progress.ts'
+import { enteredSecret } from '../../model/access/rules.ts'
 import { metaAddresses } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Remote } from '../../replication/jobs/types.ts'
 import type { S3Env } from '../../replication/s3/connection.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import type { Input } from '../routes/input.ts'
 import type { TaskIo } from './tasks.ts'
 
 /** How the console reaches other stores. */
@@ -30,10 +32,42 @@ export interface RemoteKey {
 }
 
 /** Undefined for an empty text. Throws INVALID_ARGUMENT, without the text. */
-export function caText(text: string | undefined): string | undefined {
+function caText(text: string | undefined): string | undefined {
   if (text === undefined || text.trim() === '') return undefined
   if (text.includes('-----BEGIN CERTIFICATE-----')) return text
   throw new StoreError('INVALID_ARGUMENT', 'the CA is not a certificate: paste its PEM text')
+}
+
+/** The named fields that are not empty. */
+export function given<Name extends string>(input: Input, ...names: Name[]): Partial<Record<Name, string>> {
+  const values: Partial<Record<Name, string>> = {}
+  for (const name of names) {
+    const value = input.optional(name).trim()
+    if (value !== '') values[name] = value
+  }
+  return values
+}
+
+export function caFlag(input: Input): { readonly remoteCa?: string } {
+  const remoteCa = caText(input.optional('ca'))
+  return remoteCa === undefined ? {} : { remoteCa }
+}
+
+export function keyOf(input: Input): RemoteKey {
+  const { region } = given(input, 'region')
+  if (region !== undefined && !/^[\w-]{1,64}$/.test(region)) {
+    throw new StoreError('INVALID_ARGUMENT', 'the region is not valid: write for example eu-west-1')
+  }
+  return {
+    accessKeyId: input.text('accessKeyId').trim(),
+    secretAccessKey: enteredSecret(input.text('secretAccessKey')),
+    region,
+  }
+}
+
+/** For a command whose result a table of the page shows. */
+export function quietly(run: Run): Run {
+  return { ...run, result: () => undefined }
 }
 
 function unavailable(): never {

@@ -3,7 +3,6 @@
 import type { Run } from '../../cli/context.ts'
 import { showPass, showProgress } from '../../cli/migrate/text.ts'
 import type { AddFlags } from '../../cli/replication/actions.ts'
-import { enteredSecret } from '../../model/access/rules.ts'
 import { isAddress, metaAddresses } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
@@ -12,39 +11,12 @@ import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import type { MigrationView, ParkedPage, TaskView } from '../protocol.ts'
 import type { Input } from '../routes/input.ts'
 import type { Call } from '../routes/route.ts'
-import { caText, commandRun, type RemoteKey } from './commands.ts'
+import { caFlag, commandRun, given, keyOf, quietly, type RemoteKey } from './commands.ts'
 
 const parkedMax = 100
 
 const rules = () => import('../../cli/replication/actions.ts')
 const migrations = () => import('../../cli/migrate/actions.ts')
-
-/** The named fields that are not empty. */
-function given<Name extends string>(input: Input, ...names: Name[]): Partial<Record<Name, string>> {
-  const values: Partial<Record<Name, string>> = {}
-  for (const name of names) {
-    const value = input.optional(name).trim()
-    if (value !== '') values[name] = value
-  }
-  return values
-}
-
-function caFlag(input: Input): { readonly remoteCa?: string } {
-  const remoteCa = caText(input.optional('ca'))
-  return remoteCa === undefined ? {} : { remoteCa }
-}
-
-function keyOf(input: Input): RemoteKey {
-  const { region } = given(input, 'region')
-  if (region !== undefined && !/^[\w-]{1,64}$/.test(region)) {
-    throw new StoreError('INVALID_ARGUMENT', 'the region is not valid: write for example eu-west-1')
-  }
-  return {
-    accessKeyId: input.text('accessKeyId').trim(),
-    secretAccessKey: enteredSecret(input.text('secretAccessKey')),
-    region,
-  }
-}
 
 /** A command on the rule or migration of `bucket`. */
 function onBucket(
@@ -56,11 +28,6 @@ function onBucket(
     const bucket = input.userBucket()
     return tasks.start(view, `${title} ${bucket}`, (io) => command(commandRun(store, remotes, io), bucket, input))
   }
-}
-
-/** The table of rules shows the result. */
-function quietly(run: Run): Run {
-  return { ...run, result: () => undefined }
 }
 
 function offsiteFlags(input: Input): AddFlags {

@@ -1,10 +1,24 @@
-/** The routes for machines, alerts, replication rules, migrations and their tasks, with the permissions of the matching commands. */
+/** The routes for machines, alerts, archives, replication rules, migrations and their tasks, with the permissions of the matching commands. */
 
 import type { ClusterAction } from '../../model/access/actions.ts'
 import { diskActions } from '../../model/disks/changes.ts'
 import { json } from '../answers.ts'
 import { type Call, calling, type Route } from '../routes/route.ts'
 import { addAlertTarget, muteAlert, testAlertTarget } from './alerts.ts'
+import {
+  addArchive,
+  asAdministrator,
+  cancelRestore,
+  getFiles,
+  listPoints,
+  listRestores,
+  makePoint,
+  pauseArchive,
+  rehearseArchive,
+  removeArchive,
+  resumeArchive,
+  showRestoreResult,
+} from './archives.ts'
 import {
   addRule,
   cancelMigration,
@@ -23,6 +37,10 @@ import { activateMachine, createToken, maintainMachine, removeMachine } from './
 
 function post(path: string, permission: ClusterAction | 'authenticated', call: Call): Route {
   return { method: 'POST', path, permission, answer: calling(call) }
+}
+
+function onArchives(method: Route['method'], name: string, call: Call): Route {
+  return { ...post(`/api/archives/${name}`, 'holdfast:ManageJobs', asAdministrator(call)), method }
 }
 
 export const operationRoutes: readonly Route[] = [
@@ -71,6 +89,18 @@ export const operationRoutes: readonly Route[] = [
   ),
   post('/api/alert/resume', 'holdfast:ManageJobs', ({ admin }, _input, limits) => admin.alerts.resume(limits)),
   post('/api/alert/mute', 'holdfast:Operate', muteAlert),
+
+  onArchives('POST', 'add', addArchive),
+  onArchives('POST', 'run', makePoint),
+  onArchives('POST', 'rehearse', rehearseArchive),
+  onArchives('POST', 'pause', pauseArchive),
+  onArchives('POST', 'resume', resumeArchive),
+  onArchives('POST', 'remove', removeArchive),
+  onArchives('GET', 'points', listPoints),
+  onArchives('POST', 'get', getFiles),
+  onArchives('GET', 'restores', listRestores),
+  onArchives('POST', 'result', showRestoreResult),
+  onArchives('POST', 'cancel', cancelRestore),
 
   // These make the console connect to an address. So it checks the right itself, also for a plan, which changes nothing.
   post('/api/rule/add', 'holdfast:ManageJobs', addRule),

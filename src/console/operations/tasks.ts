@@ -23,7 +23,7 @@ export interface TaskIo {
 
 class Task {
   readonly stop = new AbortController()
-  readonly #name: Pick<TaskView, 'id' | 'view' | 'title'>
+  readonly #name: Pick<TaskView, 'id' | 'view' | 'title' | 'bucket'>
   readonly #lines: string[] = []
   #omitted = 0
   progress: () => string = () => ''
@@ -31,7 +31,7 @@ class Task {
   error: StoreError | undefined
   ended: Promise<void> = Promise.resolve()
 
-  constructor(name: Pick<TaskView, 'id' | 'view' | 'title'>) {
+  constructor(name: Pick<TaskView, 'id' | 'view' | 'title' | 'bucket'>) {
     this.#name = name
   }
 
@@ -73,10 +73,15 @@ export class Tasks {
   }
 
   /** Rejects with the error of a task that fails quickly. One that succeeds quickly is kept only if it has printed. */
-  async start(view: TaskView['view'], title: string, work: (io: TaskIo) => Promise<unknown>): Promise<TaskView> {
+  async start(
+    view: TaskView['view'],
+    title: string,
+    work: (io: TaskIo) => Promise<unknown>,
+    bucket?: string,
+  ): Promise<TaskView> {
     this.#makeRoom()
     const id = this.#next++
-    const task = new Task({ id, view, title: title.slice(0, titleCharsMax) })
+    const task = new Task({ id, view, title: title.slice(0, titleCharsMax), ...(bucket !== undefined && { bucket }) })
     this.#tasks.set(id, task)
     task.ended = run(task, work)
     let timer: NodeJS.Timeout | undefined

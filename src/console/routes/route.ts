@@ -10,6 +10,7 @@ import { json } from '../answers.ts'
 import type { Caller } from '../caller.ts'
 import type { DrillManager } from '../drills.ts'
 import type { Login } from '../login.ts'
+import type { ClientSettings } from '../protocol.ts'
 import type { Input } from './input.ts'
 
 /** Maximum short requests of one caller at a time, and the timeout of each. */
@@ -30,6 +31,15 @@ export interface Gateway {
   readonly credentials?: Credentials | undefined
 }
 
+/** What a new key is shown with. Each is asked at each use, because addresses and certificates change. */
+export interface ClientPorts {
+  /** What `user add --save` would use. Undefined unless `holdfast server` runs the console. */
+  readonly recorded: () => Promise<ClientSettings | undefined>
+  /** Both are PEM text. */
+  readonly clusterCa: () => string | undefined
+  readonly publicCas: () => string
+}
+
 /** The state that all requests share. */
 export interface Shared {
   /** By path, `/` for the page itself. */
@@ -42,6 +52,7 @@ export interface Shared {
   readonly liveDrills: LiveDrillRunner | undefined
   /** Takes the request's `Host` header. */
   readonly gateway: (browserHost?: string) => Gateway | undefined
+  readonly clients: ClientPorts | undefined
   /** True if the routes that are not `public` are refused. */
   readonly readOnly: boolean
   /** The number of event streams, and the user of each upload and download in progress. */

@@ -28,6 +28,7 @@ import {
   stopDrill,
   stopLiveDrill,
 } from './drills.ts'
+import { withClient } from './new-key.ts'
 import { objectRoutes } from './object-table.ts'
 import { calling, type Route } from './route.ts'
 import { beginSingleSignOn, finishSingleSignOn, logIn, logOut, pageFile, showSession } from './session.ts'
@@ -122,7 +123,7 @@ export const routes: readonly Route[] = [
     permission: 'authenticated',
     answer: calling(({ access }, _input, limits) => access.keys.listOwn(limits)),
   },
-  { method: 'POST', path: '/api/own-key/add', permission: 'authenticated', answer: calling(addOwnKey) },
+  { method: 'POST', path: '/api/own-key/add', permission: 'authenticated', answer: withClient(addOwnKey) },
   { method: 'POST', path: '/api/own-key/revoke', permission: 'authenticated', answer: calling(revokeOwnKey) },
   { method: 'POST', path: '/api/own-key/state', permission: 'authenticated', answer: calling(switchOwnKey) },
 
@@ -135,14 +136,14 @@ export const routes: readonly Route[] = [
       document: await access.policies.get(input.text('policy'), limits),
     })),
   },
-  { method: 'POST', path: '/api/user/add', permission: 'holdfast:ManageAccess', answer: calling(addUser) },
+  { method: 'POST', path: '/api/user/add', permission: 'holdfast:ManageAccess', answer: withClient(addUser) },
   {
     method: 'POST',
     path: '/api/user/remove',
     permission: 'holdfast:ManageAccess',
     answer: calling(({ access }, input, limits) => access.users.remove(input.text('user'), limits)),
   },
-  { method: 'POST', path: '/api/key/add', permission: 'holdfast:ManageAccess', answer: calling(addKey) },
+  { method: 'POST', path: '/api/key/add', permission: 'holdfast:ManageAccess', answer: withClient(addKey) },
   {
     method: 'POST',
     path: '/api/key/revoke',

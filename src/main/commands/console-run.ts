@@ -76,6 +76,7 @@ export async function runConsole(
       contextFor: running.contextFor,
       hasTlsProxy: flags.tlsProxy,
       gateway: (browserHost = '') => findGateway(meta, { dir, endpoint: endpointFor(browserHost) }, environment),
+      serverDir: flags.serverDir,
       publicUrl: () => published()?.consoleUrl,
       isTrustedProxy: followProxies(published),
     })

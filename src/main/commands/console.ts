@@ -22,6 +22,7 @@ import { drillRetryMs, temporaryClusterRunner } from '../drill/runner.ts'
 import { loadClientSecurity, openStore } from '../open-store.ts'
 import { surviveStdoutFailure } from '../process/standard-streams.ts'
 import { originOf } from '../service/admin-port.ts'
+import { clientPorts } from '../server/endpoint/console-clients.ts'
 import type { OidcSettings } from './console-oidc.ts'
 
 const pageFiles = [
@@ -65,6 +66,8 @@ export interface ConsoleAddress {
   /** Browsers come through a reverse proxy that terminates TLS. */
   readonly hasTlsProxy?: boolean | undefined
   readonly gateway?: ConsoleOptions['gateway']
+  /** The data directory of the `holdfast server` that runs the console. */
+  readonly serverDir?: string | undefined
   readonly publicUrl?: ConsoleOptions['publicUrl']
   readonly isTrustedProxy?: ConsoleOptions['isTrustedProxy']
 }
@@ -143,6 +146,7 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
         : new Set(names.map((name) => name.toLowerCase())),
     transport,
     gateway: address.gateway,
+    clients: clientPorts(isOpen ? undefined : cluster.ca, address.serverDir),
     publicUrl: address.publicUrl,
     isTrustedProxy: address.isTrustedProxy,
     // Loopback only: a temporary cluster loads this machine.

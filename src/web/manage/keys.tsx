@@ -3,37 +3,13 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useContext } from 'preact/hooks'
 import { showName, showTime } from '../../cli/format.ts'
-import type { Warned } from '../../console/protocol.ts'
-import type { KeyEntry, NewKey } from '../../sdk/api/access-types.ts'
-import { change, postJson, useQuery } from '../api.ts'
+import type { KeyEntry } from '../../sdk/api/access-types.ts'
+import { createKey } from '../access/new-key.tsx'
+import { change, useQuery } from '../api.ts'
 import { Panel, Pending } from '../labels.tsx'
 import { Check } from '../operations/fields.tsx'
 import { SessionContext } from '../session.ts'
-import { Action, Field, type Step, useReload, type Values } from './forms.tsx'
-import { Warnings } from './policies.tsx'
-
-/** The secret lives in the dialog's state, and is gone when the dialog closes. */
-export async function createKey(path: string, values: Values): Promise<Step> {
-  const { accessKeyId, secretAccessKey, warnings = [] } = await postJson<NewKey & Warned>(path, values)
-  return {
-    children: (
-      <>
-        <p>Copy the secret key now. It is not shown again.</p>
-        <dl class="secret">
-          <dt>Access key</dt>
-          <dd>
-            <code>{accessKeyId}</code>
-          </dd>
-          <dt>Secret key</dt>
-          <dd>
-            <code>{secretAccessKey}</code>
-          </dd>
-        </dl>
-        <Warnings lines={warnings} />
-      </>
-    ),
-  }
-}
+import { Action, Field, useReload } from './forms.tsx'
 
 export function KeySummary({ entry }: { readonly entry: KeyEntry }): VNode {
   const { accessKeyId, label, createdMs, expiresMs, policy, disabled } = entry

@@ -44,7 +44,7 @@ function NodeActions({ id: node, mode }: Pick<Node, 'id' | 'mode'>): VNode {
     <div class="actions">
       {mode !== 'active' && (
         <Action label="Activate" title={`Activate ${node}`} run={() => change('/api/node/activate', { node })}>
-          <p>The node returns to normal service and receives new chunks.</p>
+          <p>The node returns to normal service and receives new data.</p>
         </Action>
       )}
       <Action
@@ -53,15 +53,13 @@ function NodeActions({ id: node, mode }: Pick<Node, 'id' | 'mode'>): VNode {
         submit="Start maintenance"
         run={(values) => direct('/api/node/maintenance', { ...values, node })}
       >
-        <p>
-          The node receives no new chunks. Its chunks are not re-replicated while a majority of their replicas is up.
-        </p>
+        <p>The node receives no new data. Its data is not copied elsewhere while most of the copies are reachable.</p>
         <Impact node={node} />
         <Field label="Duration" name="for" initial="30m" hint="For example 30m or 4h; at most 7d." required />
       </Action>
       {mode !== 'draining' && (
         <Action label="Drain" title={`Drain ${node}`} run={() => direct('/api/node/drain', { node })}>
-          <p>Every replica moves to other nodes. The node keeps serving reads meanwhile.</p>
+          <p>All its data moves to other nodes. The node keeps serving reads meanwhile.</p>
           <Impact node={node} />
         </Action>
       )}
@@ -89,10 +87,10 @@ export function Nodes({ state }: { readonly state: LiveState | undefined }): VNo
   }))
   if (nodes === undefined) return null
   return (
-    <Panel title="Storage nodes" note={showCount(nodes.length)} wide>
+    <Panel title="Storage nodes" note="the processes that serve the disks" wide>
       <Table
         label="Storage nodes"
-        head={['Node', 'Zone', 'Machine', 'Health', 'Mode', 'Chunks#', 'Actions!']}
+        head={['Node', 'Zone', 'Machine', 'Health', 'Mode', 'Pieces of files#', 'Actions!']}
         rows={rows}
       />
     </Panel>

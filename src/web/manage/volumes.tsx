@@ -24,9 +24,9 @@ function toneOf({ state, attachment }: VolumesPage['volumes'][number], nowMs: nu
 }
 
 const concerns = [
-  ['quorum', 'a majority of the replicas'],
-  ['all', 'all replicas'],
-  ['one', 'one replica'],
+  ['quorum', 'a majority of the copies'],
+  ['all', 'all copies'],
+  ['one', 'one copy'],
 ] as const
 
 function CreateVolume(): VNode {
@@ -35,7 +35,7 @@ function CreateVolume(): VNode {
       <Field label="Name" name="volume" required />
       <Field label="Size" name="size" hint="For example 20GiB. Only what is written takes space." required />
       <MoreOptions>
-        <Field label="Replicas" name="replicas" hint="1 to 8. Empty: 3." />
+        <Field label="Copies" name="replicas" hint="1 to 8. Empty: 3." />
         <Choice label="A flush waits for" name="write" options={concerns} />
       </MoreOptions>
     </Action>

@@ -31,7 +31,7 @@ function DiskActions({ number, machine, path, state, draining }: ListedDisk): VN
     <div class="actions">
       {(draining || state === 'failed' || state === 'read-only') && (
         <Action label="Use again" title={`Use disk ${place} again`} run={run('activate')}>
-          <p>The machine opens the disk again, and its intact replicas count. A drain ends.</p>
+          <p>The machine opens the disk again, and uses its intact data. If data is moving off the disk, that ends.</p>
         </Action>
       )}
       <Action label="Replace" title={`Replace disk ${place}`} run={run('replace')}>
@@ -43,14 +43,14 @@ function DiskActions({ number, machine, path, state, draining }: ListedDisk): VN
           hint="If the old disk still works, use another path. Its data is then moved first."
         />
         <Shared />
-        <Check name="force" flag="--yes" label="Give up chunks whose only copy is on a disk that does not work" />
+        <Check name="force" flag="--yes" label="Give up data whose only copy is on a disk that does not work" />
       </Action>
       <Action label="Take out" title={`Take out disk ${place}`} danger run={run('remove')}>
         <p>If the disk works, its data moves to other disks first. Leave it mounted until it has left this list.</p>
         <Check
           name="force"
           flag="--yes"
-          label="Accept less redundancy, and the loss of last replicas if it does not work"
+          label="Accept less redundancy, and the loss of data that only this disk has if it does not work"
         />
       </Action>
     </div>
@@ -72,7 +72,7 @@ export function Disks(): VNode | null {
         path,
         serial,
         <span key="state" class="state">
-          <StatusIcon tone={toneOf(disk)} /> {draining ? `${state}, draining` : state}
+          <StatusIcon tone={toneOf(disk)} /> {draining ? `${state}, being emptied` : state}
         </span>,
         smart,
         usage === null ? '' : `${showBytes(usage.usedBytes)} of ${showBytes(usage.capacityBytes)}`,

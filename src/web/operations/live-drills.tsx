@@ -35,7 +35,7 @@ function Start({ scenario, onChange }: { readonly scenario: ScenarioSummary; rea
           <p>The drill changes only its own bucket, and takes no node down.</p>
         ) : (
           <p>
-            The drill will take down {targets}. Your clients may pause, and those of a gateway that is hit must use
+            The drill will take down {targets}. Your clients may pause, and those of an S3 server that is hit must use
             another one. This page stays available.
           </p>
         ),

@@ -6,6 +6,7 @@ import { showBytes, showName, showTime } from '../../cli/format.ts'
 import type { JoinToken, LiveState } from '../../console/protocol.ts'
 import type { TokenEntry } from '../../sdk/enrollment/types.ts'
 import type { Machine, MachineList } from '../../sdk/machines/types.ts'
+import { Copyable } from '../access/copy.tsx'
 import { change, postJson, type QueryResult, useQuery } from '../api.ts'
 import { Panel, Pending, StatusIcon, showCount, Table, type Tone } from '../labels.tsx'
 import { Action, Choice, Field, type Step, useReload, type Values } from '../manage/forms.tsx'
@@ -69,14 +70,12 @@ async function createToken(values: Values): Promise<Step> {
           The token {power}: keep it secret. It is not shown again, and is valid until {showTime(expiresMs)} UTC.
         </p>
         <dl class="secret">
-          <dt>1. Copy the token into a file on the new machine</dt>
-          <dd>
-            <code>{token}</code>
-          </dd>
-          <dt>2. Run this there, with that file and the machine’s directories</dt>
-          <dd>
-            <code>{command}</code>
-          </dd>
+          <Copyable name="1. Copy the token into a file on the new machine" what="the token" text={token} />
+          <Copyable
+            name="2. Run this there, with that file and the machine’s directories"
+            what="the command"
+            text={command}
+          />
         </dl>
         <Arrivals />
       </>
@@ -102,12 +101,12 @@ function MachineActions({ machine: { name: machine, state } }: { readonly machin
           submit="Start maintenance"
           run={run('maintenance')}
         >
-          <p>The machine may then stop. Its data is not re-replicated, and the leadership moves away from it.</p>
+          <p>The machine may then stop. The cluster waits for its return, and does not copy its data elsewhere.</p>
           <Field label="Duration" name="for" initial="30m" hint="For example 30m or 4h; at most 7d." required />
           <Check
             name="force"
             flag="--yes"
-            label="Proceed even if data, writes or the quorum would not survive its stop"
+            label="Proceed even if files would be unreadable, or the cluster would stop, while it is off"
           />
         </Action>
       )}
@@ -120,7 +119,7 @@ function MachineActions({ machine: { name: machine, state } }: { readonly machin
           <Check
             name="force"
             flag="--yes"
-            label="Accept less redundancy, and the loss of last replicas if it is down"
+            label="Accept less redundancy, and the loss of data that only this machine has if it is down"
           />
         </Action>
       )}
@@ -143,14 +142,14 @@ function MachineTable({ machines }: MachineList): VNode {
         role ?? '',
         address,
         zone,
-        members.map((member) => `${member.id} (${member.state})`).join(', '),
+        members.map((member) => (['leader', 'follower'].includes(member.state) ? 'yes' : member.state)).join(', '),
         failedDisks === 0 ? disks : `${disks} (${failedDisks} failed)`,
         capacityBytes === 0 ? '' : `${showBytes(usedBytes)} of ${showBytes(capacityBytes)}`,
         ...(hasActions ? [<MachineActions key="actions" machine={machine} />] : []),
       ],
     }
   })
-  const head = ['Machine', 'State', 'Role', 'Address', 'Zone', 'Meta node', 'Disks#', 'Used#']
+  const head = ['Machine', 'State', 'Role', 'Address', 'Zone', 'Holds metadata', 'Disks#', 'Used#']
   return (
     <Panel title="All machines" note={showCount(machines.length)} wide>
       <Table label="Machines" head={hasActions ? [...head, 'Actions!'] : head} rows={rows} />

@@ -6,6 +6,7 @@ import type { TaskView } from '../../console/protocol.ts'
 import { change, postJson, type QueryResult, useQuery } from '../api.ts'
 import { ErrorNote, Panel, StatusIcon, type Tone } from '../labels.tsx'
 import { Action, useReload } from '../manage/forms.tsx'
+import { linkTo } from '../route.ts'
 
 const pollMs = 1000
 const changes = new EventTarget()
@@ -67,7 +68,7 @@ export function TaskOutput({ task: { state, output, progress, error } }: { reado
 }
 
 function Task({ task }: { readonly task: TaskView }): VNode {
-  const { id, title, state } = task
+  const { id, view, title, state, bucket } = task
   const [tone, word] = states[state]
   return (
     <li>
@@ -77,7 +78,11 @@ function Task({ task }: { readonly task: TaskView }): VNode {
         </p>
         {state === 'running' ? (
           <Action label="Stop" title={`Stop: ${title}`} danger run={() => removeTask(id)}>
-            <p>What it has done so far stays. Start it again to continue.</p>
+            <p>
+              {view === 'archive'
+                ? 'The console stops waiting. A point, a test or a restore goes on in the cluster.'
+                : 'What it has done so far stays. Start it again to continue.'}
+            </p>
           </Action>
         ) : (
           <button type="button" aria-label={`Dismiss: ${title}`} onClick={() => void removeTask(id).catch(changed)}>
@@ -86,6 +91,9 @@ function Task({ task }: { readonly task: TaskView }): VNode {
         )}
       </div>
       <TaskOutput task={task} />
+      {bucket !== undefined && (state === 'done' || state === 'warned') && (
+        <a href={linkTo('objects', bucket)}>Open {bucket}</a>
+      )}
     </li>
   )
 }
@@ -94,7 +102,7 @@ export function Tasks({ view }: Pick<TaskView, 'view'>): VNode | null {
   const tasks = useTasks().filter((task) => task.view === view)
   if (tasks.length === 0) return null
   return (
-    <Panel title="Operations" note="a running one stops when you log out" wide>
+    <Panel title="Operations" note={view === 'archive' ? 'of this login' : 'a running one stops when you log out'} wide>
       <ul class="tasks">
         {tasks.map((task) => (
           <Task key={task.id} task={task} />

@@ -68,7 +68,7 @@ export function Charts({
         />
         <Chart
           {...shared}
-          title="Latency"
+          title="Response time"
           show={milliseconds}
           least={10}
           lines={[
@@ -78,10 +78,10 @@ export function Charts({
         />
         <Chart
           {...shared}
-          title="Under-replicated"
+          title="Short of copies"
           show={(value) => showCount(Math.round(value))}
           least={10}
-          lines={[{ name: 'chunks', colour: 'warn', filled: true, values: points.map(({ short }) => short) }]}
+          lines={[{ name: 'pieces of files', colour: 'warn', filled: true, values: points.map(({ short }) => short) }]}
         />
       </div>
     </Panel>

@@ -9,7 +9,7 @@ import { showTrend } from '../../console/trend.ts'
 import { showForecast } from '../../model/disks/space.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { Chart } from '../chart.tsx'
-import { Panel, showCount } from '../labels.tsx'
+import { Details, Panel, showCount } from '../labels.tsx'
 
 /** Below this, the overhead of small objects says little about the space that further data takes. */
 const measurableBytes = 16 * 2 ** 20
@@ -29,8 +29,8 @@ function SpaceBar({ capacity: { totalBytes, freeBytes }, space }: SpaceProps): V
   const { liveBytes = 0, reclaimableBytes = 0 } = space ?? {}
   const otherBytes = Math.max(0, totalBytes - freeBytes - liveBytes - reclaimableBytes)
   const parts = [
-    { kind: 'live', name: 'data with its replicas', bytes: liveBytes },
-    { kind: 'deleted', name: 'reclaimable', bytes: reclaimableBytes },
+    { kind: 'live', name: 'data with its copies', bytes: liveBytes },
+    { kind: 'deleted', name: 'deleted, not yet freed', bytes: reclaimableBytes },
     { kind: 'other', name: 'other files and reserve', bytes: otherBytes },
   ].filter(({ bytes }) => bytes > 0)
   return (
@@ -63,9 +63,9 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
   const points = [...growth.filter(({ atMs }) => atMs < statusMs), { atMs: statusMs, bytes }]
   const room = roomOf(status)
   const forecast = showForecast(space ?? {})
-  const saved = erasure === null ? '' : `; erasure coding saves ${showBytes(erasure.savedBytes)}`
+  const saved = erasure === null ? '' : `Erasure coding saves ${showBytes(erasure.savedBytes)}.`
   return (
-    <Panel title="Capacity" note={`${showCount(objects)} ${objects === 1 ? 'object' : 'objects'}${saved}`}>
+    <Panel title="Capacity" note={`${showCount(objects)} ${objects === 1 ? 'object' : 'objects'}`}>
       {capacity === null ? (
         <p class="headline">No disk has reported yet</p>
       ) : (
@@ -77,9 +77,15 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
               {room !== undefined && !space?.usable && `, room for up to ${showBytes(room)} of objects`}
             </small>
           </p>
-          {space?.usable && <p>Usable: {showUsable(space.usable)}.</p>}
           {status.undo && <p>Undo: {showUndoStatus(status.undo)}.</p>}
           <SpaceBar capacity={capacity} space={space} />
+          {space?.usable && (
+            <Details summary="What usable means">
+              <p>
+                There is room for {showUsable(space.usable)}. A replica is one copy. {saved}
+              </p>
+            </Details>
+          )}
         </>
       )}
       <Chart
@@ -88,7 +94,7 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
         unit="bytes"
         least={2 ** 20}
         timesMs={points.map(({ atMs }) => atMs)}
-        lines={[{ name: 'before replication', colour: 'one', filled: true, values: points.map((one) => one.bytes) }]}
+        lines={[{ name: 'without copies', colour: 'one', filled: true, values: points.map((one) => one.bytes) }]}
       />
       <p class="trend">{showTrend(points, space?.daysLeft === undefined ? room : undefined)}</p>
       {forecast !== '' && <p class="note">The free space lasts {forecast}.</p>}

@@ -3,20 +3,13 @@
 import type { VNode } from 'preact'
 import { endpointRows } from '../../cli/endpoint/rows.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
-import { Panel } from '../labels.tsx'
+import { Pairs, Panel } from '../labels.tsx'
 
 export function Endpoint({ status: { endpoint } }: { readonly status: ClusterStatus }): VNode | null {
   if (endpoint === undefined) return null
   return (
     <Panel title="Address" note="at which clients reach the cluster" wide>
-      <dl class="pairs">
-        {endpointRows(endpoint).map(([name, text]) => (
-          <div key={text}>
-            <dt>{name.charAt(0).toUpperCase() + name.slice(1)}</dt>
-            <dd>{text}</dd>
-          </div>
-        ))}
-      </dl>
+      <Pairs pairs={endpointRows(endpoint)} />
     </Panel>
   )
 }

@@ -44,7 +44,7 @@ function DiskLine({ disk, up }: { readonly disk: Disk; readonly up: boolean }): 
     state === 'ok'
       ? reconciled || !up
         ? ''
-        : 'back online, reconciling replicas'
+        : 'back online, checking its data'
       : `${state}${reason === '' ? '' : `: ${reason}`}`
   const place = [disk.path, disk.serial && `serial ${disk.serial}`].filter(Boolean).join(', ')
   return (
@@ -78,7 +78,7 @@ function StorageNode({ node, showsZone }: { readonly node: Node; readonly showsZ
       <p>
         <StatusIcon tone={tone} />
         <span class="role">storage</span> <strong>{id}</strong> <span>{state}</span>
-        {health !== 'up' && <span class="silent">no heartbeat for {showSpan(silentMs)}</span>}
+        {health !== 'up' && <span class="silent">silent for {showSpan(silentMs)}</span>}
         <span class="address">{showsZone ? `zone ${node.zone}, ${address}` : address}</span>
       </p>
       {reason !== '' && <p class="why">{reason}</p>}
@@ -101,6 +101,17 @@ const order: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'none']
 
 function metaTone({ reachable, logFault, lowSpace }: Pick<Meta, 'reachable' | 'logFault' | 'lowSpace'>): Tone {
   return !reachable || logFault ? 'bad' : lowSpace ? 'warn' : 'good'
+}
+
+const metaRoles: Readonly<Record<string, string>> = {
+  leader: 'up, in charge',
+  learner: 'catching up',
+  witness: 'up, only votes',
+}
+
+function metaState({ logFault, reachable, role }: Pick<Meta, 'logFault' | 'reachable' | 'role'>): string {
+  if (logFault) return 'cannot write'
+  return reachable ? (metaRoles[role] ?? 'up') : 'unreachable'
 }
 
 function gatewayTone({ state }: Gateway): Tone {
@@ -186,9 +197,9 @@ function MachineCard({ machine: { name, meta, nodes, gateways, tone }, most, now
           <Process
             key={one.address}
             tone={metaTone(one)}
-            kind="meta"
+            kind="metadata"
             id={one.id}
-            state={one.logFault ? 'cannot write' : one.reachable ? one.role : 'unreachable'}
+            state={metaState(one)}
             address={one.address}
             why={one.lowSpace ? 'its disk is almost full' : ''}
           />
@@ -197,7 +208,7 @@ function MachineCard({ machine: { name, meta, nodes, gateways, tone }, most, now
           <Process
             key={one.id}
             tone={gatewayTone(one)}
-            kind="gateway"
+            kind="S3"
             id={one.id}
             state={one.state}
             address={one.address.replace(/^https?:\/\//, '')}
@@ -219,7 +230,7 @@ export function MetaNodes({ meta }: { readonly meta: readonly Meta[] }): VNode {
       {meta.map(({ id, address, role, reachable, logFault, lowSpace, machine }) => (
         <li key={address}>
           <StatusIcon tone={metaTone({ reachable, logFault, lowSpace })} />
-          <strong>{id}</strong> <span>{logFault ? 'cannot write' : reachable ? role : 'unreachable'}</span>
+          <strong>{id}</strong> <span>{metaState({ logFault, reachable, role })}</span>
           {lowSpace && <span class="why">its disk is almost full</span>}
           {id !== address && <span class="address">{showPlace(address, machine)}</span>}
         </li>

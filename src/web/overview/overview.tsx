@@ -13,7 +13,7 @@ import { Charts, useHistory } from './activity.tsx'
 import { Capacity } from './capacity.tsx'
 import { MachineMap, MetaNodes } from './map.tsx'
 import { Refusals } from './refusals.tsx'
-import { Archives, Backup, CanLose, Copies } from './safety.tsx'
+import { Backup, CanLose, Copies } from './safety.tsx'
 import { Endpoint } from './endpoint.tsx'
 import { Summary, withQuotedCommands } from './summary.tsx'
 
@@ -28,7 +28,7 @@ const verdicts: Readonly<Record<string, readonly [Tone, string]>> = {
 
 const contacts: Readonly<Record<Exclude<LiveState['contact'], 'live'>, readonly [Tone, string]>> = {
   starting: ['busy', 'Connecting'],
-  'no-quorum': ['bad', 'No leader'],
+  'no-quorum': ['bad', 'Not serving'],
   unreachable: ['bad', 'No answer'],
 }
 
@@ -38,17 +38,16 @@ function asSentence(text: string): string {
 
 /** The line below the verdict. */
 function sentenceOf(status: Status): string {
-  const { verdict, summary, chunks, erasure } = status
+  const { verdict, summary } = status
   const failure = failureOf(status)
   if (failure !== undefined) return `${asSentence(failure.cause)} ${asSentence(failure.effect)}`.trim()
   if (verdict !== 'healthy') return asSentence(summary.replace(/^[a-z-]+: /, ''))
-  if (chunks.total === 0) return 'Nothing is stored yet.'
-  return erasure === null ? 'Every chunk is fully replicated.' : 'Every chunk is fully replicated or in a whole stripe.'
+  return 'Nothing has failed. The lines below say which losses your data would survive.'
 }
 
 function troubleOf({ contact, reason }: LiveState): string {
   if (contact === 'no-quorum') {
-    return 'The meta nodes have no leader: writes and new reads are blocked. A majority of the meta nodes must be up.'
+    return 'Writes and new reads are blocked. More than half of the machines below must be up and reach each other.'
   }
   return contact === 'unreachable' ? asSentence(reason) : ''
 }
@@ -95,7 +94,8 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
       {!isLive && contact !== 'starting' && (
         <>
           <p>
-            No response from a leader {silentMs < 1000 ? 'now' : `for ${showSpan(silentMs)}`}. This page keeps retrying
+            The cluster gives no status {silentMs < 1000 ? 'now' : `for ${showSpan(silentMs)}`}. This page keeps
+            retrying
             {status === null ? '.' : '; the last known state is shown below.'}
           </p>
           <MetaNodes meta={named(survey, status)} />
@@ -111,18 +111,21 @@ function Redundancy({ chunks }: Pick<Status, 'chunks'>): VNode {
   const { total, full, lastCopy, lost, checking = 0, restoring = 0 } = chunks
   const parts = [
     { name: 'lost', kind: 'lost', count: lost },
-    { name: 'with one replica left', kind: 'last', count: lastCopy },
+    { name: 'with one copy left', kind: 'last', count: lastCopy },
     {
-      name: 'under-replicated',
+      name: 'short of copies',
       kind: 'short',
       count: Math.max(0, total - full - lastCopy - lost - checking - restoring),
     },
     ...(checking > 0 ? [{ name: 'being checked', kind: 'checking', count: checking }] : []),
     ...(restoring > 0 ? [{ name: 'still to restore', kind: 'checking', count: restoring }] : []),
-    { name: 'healthy', kind: 'full', count: full },
+    { name: 'with all copies', kind: 'full', count: full },
   ]
   return (
-    <Panel title="Redundancy" note={`${showCount(total)} ${total === 1 ? 'chunk' : 'chunks'}`}>
+    <Panel
+      title="Copies in the cluster"
+      note={`files are stored in ${showCount(total)} ${total === 1 ? 'piece' : 'pieces'}`}
+    >
       <div class="bar" aria-hidden="true">
         {parts.map(({ name, kind, count }) => count > 0 && <i key={name} class={kind} style={{ flexGrow: count }} />)}
       </div>
@@ -142,12 +145,12 @@ const parkTexts: Readonly<Record<string, string>> = {
   'source-busy': 'for a busy source node',
   'target-busy': 'for a busy target node',
   budget: 'for the repair rate limit',
-  'source-away': 'for a node with a valid replica to return',
+  'source-away': 'for a node with a good copy to return',
   'no-target': 'for a new node: no existing node is eligible',
   'no-space': 'for free space: all eligible nodes are full',
   'no-better-zone': 'for a disk in another zone',
-  'being-deleted': 'for an old replica on the target to be deleted',
-  'list-full': 'for a replica to be deleted: the chunk has the maximum number',
+  'being-deleted': 'for an old copy on the target to be deleted',
+  'list-full': 'for a copy to be deleted: the piece has the maximum number',
 }
 
 function listed(counts: Readonly<Record<string, number>>): string {
@@ -186,7 +189,7 @@ function Repair({ repair }: Pick<Status, 'repair'>): VNode {
           ),
       )}
       <p class="note">
-        {showCount(repaired)} replicas repaired ({showBytes(repairedBytes)}) since the last leader election.
+        {showCount(repaired)} copies repaired ({showBytes(repairedBytes)}). A restart can reset this count.
       </p>
     </Panel>
   )
@@ -205,12 +208,11 @@ export function Overview({ live }: { readonly live: Live }): VNode {
         <div class={contact === 'live' ? 'panels' : 'panels past'}>
           <Capacity state={state} status={status} growth={growth} />
           <div class="stack">
+            <Backup status={status} nowMs={nowMs} />
             <CanLose status={status} />
-            <Backup status={status} />
           </div>
           <Endpoint status={status} />
           <Copies status={status} />
-          <Archives status={status} />
           <Refusals nowMs={nowMs} />
           <Charts points={points} marks={marks} />
           <MachineMap status={status} nowMs={nowMs} />

@@ -1,14 +1,16 @@
-/** What protects the data: the failures that the cluster survives, the last backup, and the copies elsewhere. */
+/** What protects the data: its backup outside the cluster, the failures that the cluster survives, and replication. */
 
-import { showRescue } from '../../cli/rescue/text.ts'
 import type { VNode } from 'preact'
-import { archiveFacts, showArchiveTitle } from '../../cli/archive/facts.ts'
 import { showFailureTolerance } from '../../cli/can-lose.ts'
 import { showTime } from '../../cli/format.ts'
+import { showRescue } from '../../cli/rescue/text.ts'
+import type { Protection } from '../../cli/summary/protection.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
-import { Panel, StatusIcon, showAgo } from '../labels.tsx'
+import { Details, Pairs, Panel, StatusIcon, showAgo } from '../labels.tsx'
 import { LagTable, PairedBuckets } from '../replication/lags.tsx'
 import { linkTo } from '../route.ts'
+import { useRights } from '../session.ts'
+import { protectionTone, siteProtection, withQuotedCommands } from './summary.tsx'
 
 interface StatusProps {
   readonly status: ClusterStatus
@@ -22,15 +24,12 @@ export function CanLose({ status }: StatusProps): VNode {
       <p class="headline">
         <StatusIcon tone={machines > 0 ? 'good' : disks > 0 ? 'none' : 'warn'} /> {whole}
       </p>
-      <dl class="pairs">
-        {parts.map(([name = '', text]) => (
-          <div key={name}>
-            <dt>{name.trim() === 'data' ? 'Data' : 'Metadata'}</dt>
-            <dd>{text}</dd>
-          </div>
-        ))}
-      </dl>
-      {parts.length > 0 && <p class="note">The weaker of the two counts. Disks, machines and zones do not add up.</p>}
+      {parts.length > 0 && (
+        <Details summary="How this is counted">
+          <Pairs pairs={parts.map(([name = '', text]) => [name.trim(), text])} />
+          <p class="note">The weaker of the two counts. Disks, machines and zones do not add up.</p>
+        </Details>
+      )}
     </Panel>
   )
 }
@@ -42,78 +41,65 @@ function showClaim({ state, keptUntilMs, givenUpMs, automatic }: NonNullable<Clu
   return `kept ${automatic === true ? `at least ${until}` : `${until} or the next manual backup`}, while space allows`
 }
 
-export function Backup({ status }: StatusProps): VNode {
+/** It has no mark of its own, because it holds no file's content. */
+function MetadataBackup({ status }: StatusProps): VNode {
   const { lastBackup: last, backup: claim } = status
   const holders = last?.machines.flatMap(({ machine, stale }) => (stale ? [] : [machine])).sort() ?? []
-  const facts = [
-    ['Taken', last && `${showTime(last.createdMs)} UTC`],
-    ['Recent on', holders.join(', ')],
-    ['Its data', claim && showClaim(claim)],
-    ['Rescue', showRescue(status)],
-  ].filter(([, text]) => text)
+  const age = last === null ? 'not saved' : `saved ${showAgo(0, last.ageMs)}${last.stale ? ', which is too old' : ''}`
   return (
-    <Panel title="Last verified backup" note="of the metadata only, without object data">
-      <p class="headline">
-        <StatusIcon tone={last === null || last.stale ? 'warn' : 'good'} />{' '}
-        {last === null ? 'None' : showAgo(0, last.ageMs)} {last?.stale === true && <small>stale</small>}
+    <Details summary={`Names and settings only: ${age}`}>
+      <p class="note">
+        This backup of the metadata holds no file’s content. It helps only while the data disks survive.
+        {last === null && withQuotedCommands(' Take one with "holdfast backup FILE".')}
       </p>
-      {last === null && (
-        <p class="note">
-          Take one with <code>holdfast backup FILE</code>.
-        </p>
-      )}
-      <dl class="pairs">
-        {facts.map(([name, text]) => (
-          <div key={name}>
-            <dt>{name}</dt>
-            <dd>{text}</dd>
-          </div>
-        ))}
-      </dl>
-    </Panel>
+      <Pairs
+        pairs={[
+          ['Taken', last && `${showTime(last.createdMs)} UTC`],
+          ['Recent on', holders.join(', ')],
+          ['Its data', claim && showClaim(claim)],
+          ['Rescue', showRescue(status)],
+        ]}
+      />
+    </Details>
   )
 }
 
-function archiveTone(archive: NonNullable<ClusterStatus['archives']>[number]): 'good' | 'none' | 'warn' {
-  const { state, late, partial, failures, rehearsal, rehearsalOverdue } = archive
-  if (failures.length > 0 || archive.lost !== null) return 'warn'
-  if (archive.readOnly) return 'none'
-  if (state !== 'active' || late || partial !== null || rehearsalOverdue) return 'warn'
-  return rehearsal === null ? 'none' : rehearsal.outcome === 'passed' ? 'good' : 'warn'
+const headlines: Readonly<Record<Protection['state'], string>> = {
+  yes: 'Backed up',
+  partly: 'Partly backed up',
+  unknown: 'Not known to be safe',
+  no: 'No backup',
 }
 
-export function Archives({ status: { archives = [] } }: StatusProps): VNode {
+export function Backup({ status, nowMs }: StatusProps & { readonly nowMs: number }): VNode {
+  const { canManageArchives } = useRights()
+  const { state, text } = siteProtection(status, nowMs)
+  const hasArchive = status.archives?.some(({ readOnly }) => !readOnly) === true
+  const leadsToForm = canManageArchives && !hasArchive
   return (
-    <Panel title="Archive" note="of the whole cluster, in another store" wide>
-      {archives.every(({ readOnly }) => readOnly) && (
-        <p>
-          This cluster has no archive of its own. Add one with <code>holdfast archive add</code>.
-        </p>
+    <Panel title="Backup" note="a copy of your files outside the cluster">
+      <p class="headline">
+        <StatusIcon tone={protectionTone(state)} /> {headlines[state]}
+      </p>
+      {state === 'no' && !hasArchive ? (
+        <p>Your files exist only on the cluster’s own disks. If those are lost, so are the files.</p>
+      ) : (
+        <p>{withQuotedCommands(`${text.charAt(0).toUpperCase()}${text.slice(1)}.`)}</p>
       )}
-      {archives.map((archive) => (
-        <div key={archive.name}>
-          <p>
-            <StatusIcon tone={archiveTone(archive)} /> {showArchiveTitle(archive)}
-          </p>
-          <dl class="pairs">
-            {archiveFacts(archive).map(([name, text]) => (
-              <div key={name}>
-                <dt>{name.charAt(0).toUpperCase() + name.slice(1)}</dt>
-                <dd>{text}</dd>
-              </div>
-            ))}
-          </dl>
-        </div>
-      ))}
+      <p>
+        <a class="button" href={leadsToForm ? linkTo('archive', 'add') : linkTo('archive')}>
+          {leadsToForm ? 'Add an archive' : 'Show the archive'}
+        </a>
+      </p>
+      <MetadataBackup status={status} />
     </Panel>
   )
 }
 
-export function Copies({ status: { replication, pairedBuckets } }: StatusProps): VNode {
-  const hasCopy = pairedBuckets.length > 0 || replication.some(({ kind }) => kind === 'replication')
+export function Copies({ status: { replication, pairedBuckets } }: StatusProps): VNode | null {
+  if (replication.length + pairedBuckets.length === 0) return null
   return (
     <Panel title="Copies and their lag" note={<a href={linkTo('replication')}>replication rules</a>} wide>
-      {!hasCopy && <p>No bucket is copied to another site.</p>}
       <LagTable label="Rules, migrations and webhooks" lags={replication} />
       <PairedBuckets buckets={pairedBuckets} />
     </Panel>

@@ -21,6 +21,24 @@ export function withQuotedCommands(text: string): (VNode | string)[] {
   return text.split(/"(holdfast [^"]*)"/).map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : part))
 }
 
+export function protectionTone(state: Protection['state']): Tone {
+  return states[state][0]
+}
+
+/** Whether a copy outside the cluster would bring the data back. */
+export function siteProtection(status: ClusterStatus, nowMs: number): Protection {
+  const found = protectionOf({ status, drills: undefined, nowMs }).find(({ loss }) => loss === 'the site')
+  return found ?? { loss: 'the site', state: 'unknown', text: '' }
+}
+
+export function ProtectionLine({ protection: { state, text } }: { readonly protection: Protection }): VNode {
+  return (
+    <>
+      <StatusIcon tone={protectionTone(state)} /> <b>{states[state][1]}:</b> {withQuotedCommands(text)}
+    </>
+  )
+}
+
 export function Summary({ status, nowMs }: { readonly status: ClusterStatus; readonly nowMs: number }): VNode {
   const { value: drills } = useQuery<LiveDrillView>('/api/drill/live', Math.floor(nowMs / refreshMs))
   return (
@@ -29,11 +47,11 @@ export function Summary({ status, nowMs }: { readonly status: ClusterStatus; rea
         <dt>Space</dt>
         <dd>{showRoom(status)}</dd>
       </div>
-      {protectionOf({ status, drills, nowMs }).map(({ loss, state, text }) => (
-        <div key={loss}>
-          <dt>{loss.charAt(0).toUpperCase() + loss.slice(1)}</dt>
+      {protectionOf({ status, drills, nowMs }).map((one) => (
+        <div key={one.loss}>
+          <dt>{one.loss.charAt(0).toUpperCase() + one.loss.slice(1)}</dt>
           <dd>
-            <StatusIcon tone={states[state][0]} /> <b>{states[state][1]}:</b> {withQuotedCommands(text)}
+            <ProtectionLine protection={one} />
           </dd>
         </div>
       ))}

@@ -23,7 +23,7 @@ function titleOf({ kind, name }: JobLag): string {
 }
 
 function problemOf({ state, error }: JobLag): string {
-  return error || (state === 'waiting' ? 'no replicator runs it yet' : '')
+  return error || (state === 'waiting' ? 'no machine runs it yet' : '')
 }
 
 interface LagProps {
@@ -51,7 +51,7 @@ export function LagTable({ label, lags, actions }: LagProps): VNode | null {
       ...(actions === undefined ? [] : [actions(lag)]),
     ],
   }))
-  const head = ['Name', 'State', 'Peer', 'Lag#', 'Objects#', 'Bytes#', 'Parked#']
+  const head = ['Name', 'State', 'Other side', 'Behind by#', 'Objects#', 'Bytes#', 'Not copied#']
   return (
     <>
       <Table label={label} head={actions === undefined ? head : [...head, 'Actions!']} rows={rows} />
@@ -68,7 +68,7 @@ export function PairedBuckets({ buckets }: { readonly buckets: readonly PairedBu
     key: one.bucket,
     cells: [one.bucket, showRole(one), one.peer, showPairedLag(one)],
   }))
-  return <Table label="Paired buckets" head={['Paired bucket', 'Role', 'Peer', 'Lag#']} rows={rows} />
+  return <Table label="Paired buckets" head={['Paired bucket', 'Role', 'Other side', 'Behind by#']} rows={rows} />
 }
 
 export function Parked(job: { readonly kind: string; readonly bucket: string }): VNode {

@@ -48,7 +48,7 @@ function MigrationActions({ bucket, parked }: Pick<MigrationView, 'bucket' | 'pa
   return (
     <div class="pages">
       {parked > 0 && (
-        <Action label="Parked" title={`Parked versions of ${bucket}`}>
+        <Action label="Not copied" title={`Versions of ${bucket} that were not copied`}>
           <Parked kind="migration" bucket={bucket} />
         </Action>
       )}
@@ -65,7 +65,7 @@ function MigrationActions({ bucket, parked }: Pick<MigrationView, 'bucket' | 'pa
           This finishes one bucket. Before you switch the source off, run <code>holdfast migrate plan --all</code> to
           find its buckets that have no migration.
         </p>
-        <Check name="skipParked" flag="--skip-parked" label="Finish without the versions that are parked" />
+        <Check name="skipParked" flag="--skip-parked" label="Finish without the versions that could not be copied" />
         <Check name="ignoreCount" flag="--ignore-count" label="Finish although the source counts more than it lists" />
       </Action>
       <Action
@@ -94,7 +94,7 @@ function Migration({
     ['This pass', progress],
     ['Copied', `${plural(copied.versions, 'version')}, ${showBytes(copied.bytes)}`],
     ['Last pass', lastPass && `${showTime(lastPass.endedMs)} UTC, ${lastPass.text}`],
-    ['Parked', parked > 0 && plural(parked, 'version')],
+    ['Not copied', parked > 0 && plural(parked, 'version')],
   ].filter(([, text]) => text)
   return (
     <Panel title={bucket} note={`from ${showName(source)}`} wide>

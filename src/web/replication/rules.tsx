@@ -49,7 +49,7 @@ function AddRules(): VNode {
       <Action label="Copy to a cluster" submit="Add rule" run={add('cluster')}>
         <p>The bucket is copied to a second Holdfast cluster. The bucket there must exist, and becomes read-only.</p>
         <Field label="Bucket" name="bucket" required />
-        <Field label="Other cluster" name="address" hint="HOST or HOST:PORT of its meta nodes, with commas." required />
+        <Field label="Other cluster" name="address" hint="HOST or HOST:PORT of its servers, with commas." required />
         <Field label="Bucket there" name="remoteBucket" required />
         <RemoteKey required={false} />
         <RemoteCa hint="Empty for a cluster without TLS." />
@@ -69,7 +69,7 @@ function ruleActions({ bucket, state, parked }: JobLag): VNode {
   return (
     <div class="actions">
       {parked > 0 && (
-        <Action label="Parked" title={`Parked changes of ${bucket}`}>
+        <Action label="Not copied" title={`Changes of ${bucket} that were not copied`}>
           <Parked kind="replication" bucket={bucket} />
         </Action>
       )}

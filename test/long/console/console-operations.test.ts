@@ -41,6 +41,11 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
   }
 
   async function open(view: string): Promise<void> {
+    // On a phone, all but the first views are behind a button.
+    await page.locator('.top nav').waitFor()
+    if ((await page.locator(`.others a:text-is("${view}")`).count()) > 0) {
+      if ((await page.locator('.others.open').count()) === 0) await keys.press('More')
+    }
     await keys.follow(view)
     await page.getByRole('heading', { name: view, exact: true }).first().waitFor()
   }
@@ -230,11 +235,11 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
     const policy = JSON.stringify({ Version: '2012-10-17', Statement: [deny] })
     await store.buckets.configure('offsite', { policy })
     await store.put('photos', '<b>denied', 'x')
-    await page.getByRole('button', { name: 'Parked changes of photos' }).waitFor()
+    await page.getByRole('button', { name: 'Changes of photos that were not copied' }).waitFor()
     await checkPage(page, 'Replication')
-    await keys.press('Parked changes of photos')
+    await keys.press('Changes of photos that were not copied')
     await see('<b>denied')
-    await checkPage(page, 'Parked changes of photos')
+    await checkPage(page, 'Changes of photos that were not copied')
     await keys.confirm('Close')
   })
 
@@ -271,20 +276,15 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
     await machine('a').ok(`backup ${machine.path('meta.backup')}`)
     await keys.follow('Overview')
     await see('migration second')
-    await until('the backup shows', async () => (await textOf('Last verified backup')).includes('Taken'))
+    await until('the backup shows', async () => (await textOf('Backup')).includes('Taken'))
     await checkPage(page, 'Machines')
     const titles = await page.locator('.panel h2').allTextContents()
-    expect(titles.slice(0, 4)).to.deep.equal([
-      'Capacity',
-      'Can lose now',
-      'Last verified backup',
-      'Copies and their lag',
-    ])
+    expect(titles.slice(0, 4)).to.deep.equal(['Capacity', 'Backup', 'Can lose now', 'Copies and their lag'])
     expect(await textOf('Copies and their lag'))
       .to.include('docs-copy')
       .and.include(s3Url('offsite'))
     expect(await textOf('Can lose now')).to.include('1 disk, 1 machine')
-    expect(await textOf('machine b')).to.match(/meta .*gateway .*storage .*disk \d/)
+    expect(await textOf('machine b')).to.match(/metadata .*S3 .*storage .*disk \d/)
   })
 
   it('cancels a migration and removes rules', async () => {

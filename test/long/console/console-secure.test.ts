@@ -252,6 +252,7 @@ describe('real processes: the console of a secure cluster', () => {
     })
 
     it('sets a quota, and shows why an upload beyond it fails', async () => {
+      await press('More')
       await follow('Quotas')
       await press('Set a bucket quota')
       await field('Bucket').fill('photos')
@@ -273,6 +274,7 @@ describe('real processes: the console of a secure cluster', () => {
     it('previews maintenance and drain, and asks again before an action that the cluster refuses', async () => {
       const [node = ''] = file.storage.map(({ id }) => id)
       const mode = async () => (await store.admin.status()).nodes.find(({ id }) => id === node)?.mode
+      await press('More')
       await follow('Machines')
       await press(`Maintenance of ${node}`)
       await page.getByText(/It holds/).waitFor()

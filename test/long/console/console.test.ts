@@ -72,7 +72,7 @@ requires(aBrowser).describe('real processes: the console in a browser', () => {
     expect(up.output()).to.include(`Watch it at ${file.console}`)
     await page.goto(file.console ?? '')
     await checkPage(page, 'Healthy')
-    await page.getByText('Every chunk is fully replicated').waitFor()
+    await page.getByText('Nothing has failed').waitFor()
     const [victim] = file.storage
     if (victim === undefined) throw new Error('there is no storage node')
     process.kill(victim.pid, 'SIGKILL')

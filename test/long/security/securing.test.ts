@@ -16,7 +16,7 @@ const page = readFileSync('docs/operating/processes.md', 'utf8').replace(/\\\n\s
 
 /** The lines of the shell blocks under a heading. */
 function linesOf(heading: string): string[] {
-  const section = page.split('\n### ').find((text) => text.startsWith(`${heading}\n`)) ?? ''
+  const section = page.split(/\n###? /).find((text) => text.startsWith(`${heading}\n`)) ?? ''
   const lines = [...section.matchAll(/```sh\n([^`]*)\n```/g)].flatMap(([, block = '']) => block.split('\n'))
   expect(lines, heading).not.to.deep.equal([])
   return lines

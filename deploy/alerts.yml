@@ -405,7 +405,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The meta leader has had no heartbeat from S3 gateway {{ $labels.gateway }} for a minute'
-          description: 'Restart it. If it was replaced under another id, run "holdfast gateway forget".'
+          description: 'Restart it. If it was replaced under another id, run "holdfast gateway forget ID".'
           runbook: docs/operating/monitoring.md#failing-gateways
 
       - alert: HoldfastGatewayErrors

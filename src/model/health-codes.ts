@@ -43,7 +43,7 @@ export const healthCodes = {
       'The meta nodes that answered predate a recovery or restore. The storage nodes follow the new meta nodes and reject these.',
     check:
       'Check which addresses you are using. The restored meta node is at the `--listen` address that was given to `holdfast restore`.',
-    act: 'With `holdfast server`, follow the output of each machine. The rest is for separate meta nodes. If these are the meta nodes that you recovered or restored last, they may hold the only copy of the metadata. Stop one and repeat `holdfast meta recover` on its directory until the incarnation exceeds the number in the message, or restore again with `--seen` and that number. Otherwise stop these meta nodes and remove their addresses from `--meta`. To reuse such a machine once the cluster works without it, move its directory aside, start the node and run `holdfast meta add`.',
+    act: 'With `holdfast server`, follow the output of each machine. The rest is for separate meta nodes. If these are the meta nodes that you recovered or restored last, they may hold the only copy of the metadata. Stop one and repeat `holdfast meta recover --data DIR --id ID` on its directory until the incarnation exceeds the number in the message, or restore again with `--seen` and that number. Otherwise stop these meta nodes and remove their addresses from `--meta`. To reuse such a machine once the cluster works without it, move its directory aside, start the node and run `holdfast meta add ID=HOST:PORT`.',
     verify: '`holdfast status --details` against the restored meta node shows the storage nodes as up.',
     undo: 'Nothing to undo: the data on these meta nodes is unchanged.',
     page: 'backup.md#outdated-meta-nodes',
@@ -135,7 +135,7 @@ export const healthCodes = {
     meaning:
       'New objects cannot be placed: too few disks, nodes, machines or zones are up and have free space. Existing objects can still be read.',
     check: '`holdfast node ls` shows which nodes are down, draining, in maintenance or full.',
-    act: 'Bring nodes back or add more. A machine that is down counts towards the write concern until it is removed with `holdfast machine remove`. If the nodes are full, the message says how to make room. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability. With `holdfast server`, they are the variables `HOLDFAST_MIN_COPIES` and `HOLDFAST_MIN_ZONES`.',
+    act: 'Bring nodes back or add more. A machine that is down counts towards the write concern until it is removed with `holdfast machine remove NAME`. If the nodes are full, the message says how to make room. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability. With `holdfast server`, they are the variables `HOLDFAST_MIN_COPIES` and `HOLDFAST_MIN_ZONES`.',
     verify: 'A put succeeds and the code clears.',
     undo: 'If you lowered a minimum, restore it on each meta node and restart them one at a time.',
     page: 'nodes.md#placement',
@@ -317,7 +317,7 @@ export const healthCodes = {
     meaning:
       'Versions are due under a lifecycle rule, and stay because the other site may not have them or may have changed them.',
     check: '`holdfast replication status` at the cluster that has the rule shows why it is behind.',
-    act: 'Resume or repair the rule. If the other site is permanently lost, run `holdfast replication rm`.',
+    act: 'Resume or repair the rule. If the other site is permanently lost, run `holdfast replication rm BUCKET`.',
     verify: 'The code clears at the next scan, which then expires the versions.',
     undo: 'An expired version cannot be restored.',
     page: 'replication.md#lifecycle-rules',
@@ -325,10 +325,10 @@ export const healthCodes = {
   SETTING_INACTIVE: {
     meaning:
       'A paired bucket has lifecycle rules or a default retention from before cluster version 4, which do not apply to its copies.',
-    check: '`holdfast bucket show` lists the settings.',
+    check: '`holdfast bucket show BUCKET` lists the settings.',
     act: 'Run `holdfast upgrade`. Then activate the rules with `holdfast bucket lifecycle BUCKET --activate`, or remove them.',
     verify: '`holdfast status` no longer shows the code.',
-    undo: 'Remove the rules. `holdfast replication verify --repair` copies what the source still has.',
+    undo: 'Remove the rules. `holdfast replication verify BUCKET --repair` copies what the source still has.',
     page: 'replication.md#settings-of-the-destination',
   },
   REPLICATION_LAG: {

@@ -8,7 +8,7 @@ export function lostChunks(lost: number): string {
 }
 
 const bringBack =
-  'bring nodes back, restart those with a failed disk or a damaged index, mount missing disks, and reactivate removed ones with "holdfast node activate"'
+  'bring nodes back, restart those with a failed disk or a damaged index, mount missing disks, and reactivate removed ones with "holdfast node activate ID"'
 
 /** Repair may still rebuild a chunk from the intact blocks of corrupt replicas, unless it is paused. */
 const ifItPersists = 'if this persists for a minute while "repair pause --all" is not active'

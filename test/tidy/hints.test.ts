@@ -52,6 +52,9 @@ const commandOfFolder: Readonly<Record<string, string>> = {
   'src/console/': 'console',
 }
 
+/** The replies of the state machine must stay as they were released, so its messages may leave out arguments. */
+const frozenMessages = 'src/core/meta/'
+
 function filesIn(folder: string): string[] {
   const entries = readdirSync(folder, { recursive: true, withFileTypes: true })
   return entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name))
@@ -79,7 +82,10 @@ describe('commands in messages, pages and deployment files', () => {
   function problemsOf(mentions: readonly Mention[]): string[] {
     const problems = mentions.flatMap((mention) => {
       const [, only] = Object.entries(commandOfFolder).find(([start]) => mention.place.startsWith(start)) ?? []
-      const problem = isForeign(mention) ? undefined : parser.problemOf(mention, only)
+      const isFrozen = mention.kind !== 'flag' && mention.place.startsWith(frozenMessages)
+      const problem = isForeign(mention)
+        ? undefined
+        : parser.problemOf(isFrozen ? { ...mention, kind: 'name' } : mention, only)
       return problem === undefined ? [] : [`${mention.place}: ${mention.words.join(' ')}: ${problem}`]
     })
     return [...new Set(problems)]
@@ -105,6 +111,14 @@ describe('commands in messages, pages and deployment files', () => {
       ['src/main/nbd/a.ts', `f('give --workers')`, 'nbd does not have this flag'],
       ['a.tsx', '<p><code>holdfast volume make {name}</code></p>', "unknown command 'make'"],
       ['a.md', '```sh\nsudo holdfast meta add \\\n  --json # comment\n```', 'missing required argument'],
+      ['a.ts', `f('no archive: add one with "holdfast archive add"')`, "required option '--to"],
+      ['a.ts', `f(\`see "holdfast grant ${hole('user')} read"\`)`, 'missing required argument'],
+      ['a.ts', `f('check with "holdfast ls photos --at"')`, 'argument missing'],
+      ['a.md', '`holdfast grant app read` allows it.', 'missing required argument'],
+      ['a.md', 'Run `holdfast machine remove`.', 'missing required argument'],
+      ['a.md', '```sh\nholdfast export --disk /a\n```', 'needs --into or --check'],
+      ['a.md', '```sh\nholdfast migrate start --from https://a/b\n```', 'needs an argument or --all'],
+      ['a.md', '```yaml\ncommand: holdfast server --now\n```', "unknown option '--now'"],
       ['a.md', 'Run `holdfast status now`.', 'too many arguments'],
       ['a.md', 'Then `security set off`.', "value 'off' is invalid"],
       ['a.service', 'ExecStart=/usr/bin/env holdfast s3 --port 1 $FLAGS', "unknown option '--port'"],
@@ -112,6 +126,14 @@ describe('commands in messages, pages and deployment files', () => {
     ] as const) {
       expect(problemsOf(mentionsIn([{ path, text }])).join(), text).to.include(problem)
     }
+  })
+
+  it('lets a sentence refer to a command by its bare name', () => {
+    const files = [
+      { path: 'a.ts', text: `f('a file of "holdfast backup"')` },
+      { path: 'a.md', text: '`holdfast export` needs no cluster, and `export --at` reads the past.' },
+    ]
+    expectAccepted(files, 2)
   })
 
   it('the strings of src name only what the parser accepts', async () => {
@@ -129,7 +151,7 @@ describe('commands in messages, pages and deployment files', () => {
   })
 
   it('the pages name only what the parser accepts', () => {
-    const pages = [...readdirSync('.').filter((name) => name.startsWith('README')), ...filesIn('docs')]
+    const pages = [...readdirSync('.').filter((name) => /^(README|CONTRIBUTING)/.test(name)), ...filesIn('docs')]
     expectAccepted(read(pages.filter((path) => path.endsWith('.md'))), 500)
   })
 

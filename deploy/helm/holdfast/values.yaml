@@ -41,7 +41,7 @@ masterKey:
 tls:
   # none (the cluster is open to every pod), secret or cert-manager.
   source: none
-  # For "secret": one Secret for each role, with the files that "holdfast cert issue --out" writes.
+  # For "secret": one Secret for each role, with the files that "cert issue --out" writes.
   secrets:
     meta: ""
     storage: ""

@@ -153,7 +153,7 @@ async function giveBuckets(
   { bucket: buckets = [], policy, group }: UserFlags,
 ): Promise<string> {
   if (buckets.length === 0 && (policy ?? group) === undefined)
-    return `\n${name} has no rights yet: run "holdfast grant ${name} read|write|lock|full BUCKET".`
+    return `\n${name} has no rights yet: run "holdfast grant ${name} write BUCKET". The other levels are read, lock and full.`
   let lines = ''
   for (const bucket of buckets) {
     await run.store.access.grant(name, 'write', bucket, run.limits)

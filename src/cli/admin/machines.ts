@@ -32,7 +32,8 @@ function showMachines(machines: readonly Machine[]): string {
 function showMemberCount({ machines, memberCount }: MachineList): string {
   const members = machines.flatMap((machine) => machine.members).filter(({ state }) => state !== 'joining')
   const has = `the cluster has ${plural(members.length, 'meta member')}`
-  if (memberCount === null) return `${has}, which change only with "holdfast meta add" and "holdfast meta remove"`
+  if (memberCount === null)
+    return `${has}, which change only with "holdfast meta add ID=HOST:PORT" and "holdfast meta remove ID"`
   const hosts = machines.filter((one) => one.role === 'server' || one.members.length > 0).length
   const lack = hosts < memberCount ? `: join ${plural(memberCount - hosts, 'more server machine')}` : ''
   return `${has} and aims for ${memberCount}${lack}`
@@ -53,7 +54,7 @@ async function maintain(run: Run, name: string, flags: MachineFlags): Promise<vo
 export function showRemoved(name: string, { role, lostChunks, isLossUnknown }: MachineRemoved): string {
   return [
     role === null
-      ? `the nodes of machine ${name} are removed; in a secure cluster, revoke the certificate of its gateway with "holdfast cert revoke"`
+      ? `the nodes of machine ${name} are removed; in a secure cluster, revoke the certificate of its gateway with "holdfast cert revoke gateway NODE"`
       : `machine ${name} is removed, and its certificates are revoked; its name and address are free for a new machine`,
     isLossUnknown === true && unknownLoss,
     lostChunks > 0 && `${plural(lostChunks, 'chunk')} had no other replica: "holdfast fsck" names the objects`,

@@ -143,7 +143,10 @@ async function incompleteOf(run: Run, archive: ArchiveStatus): Promise<AffectedO
 export async function status(run: Run, flags: NameFlag): Promise<void> {
   const found = await archivesOf(run).status(optionsOf(run, flags))
   const archives = await Promise.all(found.map(async (one) => ({ ...one, incomplete: await incompleteOf(run, one) })))
-  run.result({ archives }, archives.map(showArchive).join('\n\n') || `${noArchive}: run "holdfast archive add"`)
+  run.result(
+    { archives },
+    archives.map(showArchive).join('\n\n') || `${noArchive}: run "holdfast archive add --to DIR"`,
+  )
 }
 
 export async function pause(run: Run, flags: NameFlag): Promise<void> {

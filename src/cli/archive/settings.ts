@@ -94,6 +94,6 @@ export function showTraffic(settings: ArchiveSettings, bytes = 0): string {
   return [
     `Rehearsals download ${limit} a month, and each week the metadata and a sample of 256 MiB.`,
     ...(bytes === 0 ? [] : [today]),
-    'Your store may charge for that. "holdfast archive set --rehearsal-traffic" changes the limit.',
+    'Your store may charge for that. "holdfast archive set --rehearsal-traffic SIZE" changes the limit.',
   ].join('\n')
 }

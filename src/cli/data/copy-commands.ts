@@ -163,7 +163,7 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
     throw point
       ? new StoreError(
           'NOT_FOUND',
-          `nothing to read below ${quotePath(only.text)} at that time: check with "holdfast ls --at"`,
+          `nothing to read below ${quotePath(only.text)} at that time: check with "holdfast ls BUCKET --at TIME"`,
         )
       : nothingBelow(only.bucket, only.prefix, flags.rules !== undefined)
   if (deleted > 0 && !dryRun) {
@@ -245,7 +245,8 @@ async function checkRequest({ sources, target, flags }: Request, source: Place):
     throw usage('--if-absent, --if-match, --replicas and --write apply only when the destination is in a bucket')
   }
   if (!isRecursive && sources.length === 1) return
-  if (target.text === '-') throw usage('only one object can be written to stdout: use "holdfast cat" for several')
+  if (target.text === '-')
+    throw usage('only one object can be written to stdout: use "holdfast cat BUCKET/KEY" for several')
   if (sources.length === 1) return
   if (!(await isDirectory(target))) {
     throw usage(`several sources need a directory as their destination: write ${quotePath(`${target.text}/`)}`)

@@ -106,7 +106,7 @@ export function addQueryCommands(program: Command, surroundings: Surroundings): 
       if (versionId !== undefined && words.length > 1)
         throw new StoreError('USAGE', '--version-id needs a single object')
       if (flags.json === true)
-        throw new StoreError('USAGE', '--json and cat both want stdout: use "holdfast stat --json"')
+        throw new StoreError('USAGE', '--json and cat both want stdout: use "holdfast stat --json BUCKET/KEY"')
       const range = flags.range === undefined ? undefined : checkedRange(flags.range)
       const places = words.map(remotePlace)
       if (places.some(({ meta }) => meta !== places[0]?.meta))

@@ -50,7 +50,8 @@ export function showStripes(stripes: readonly StripeDetails[], chunks: readonly 
     return [stripe.id, stripe.scheme, parity.join('; '), stripeOutlook(stripe)]
   })
   const more = new Set(chunks.flatMap(({ stripe }) => stripe ?? [])).size - stripes.length
-  const rest = more > 0 ? `\n... and ${plural(more, 'stripe')} more: "holdfast chunk stat" shows that of any chunk` : ''
+  const rest =
+    more > 0 ? `\n... and ${plural(more, 'stripe')} more: "holdfast chunk stat ID" shows that of any chunk` : ''
   return `\n\n${table(['STRIPE', 'SCHEME', 'PARITY', 'STATE'], rows)}${rest}`
 }
 

@@ -58,7 +58,7 @@ async function* unlessEmpty(
   if (flags.delete === true) {
     throw new StoreError(
       'CONDITION_FAILED',
-      `${what}: nothing is deleted: check its name, or use "holdfast rm -r"${hint}`,
+      `${what}: nothing is deleted: check its name, or use "holdfast rm -r BUCKET/PREFIX"${hint}`,
     )
   }
   run.surroundings.stderr.write(`holdfast: ${what}: check its name${hint}\n`)

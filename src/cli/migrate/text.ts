@@ -85,7 +85,7 @@ export function showStatus(status: MigrationStatus, parked: readonly ParkedEntry
 }
 
 export function showStatuses(statuses: readonly MigrationStatus[]): string {
-  if (statuses.length === 0) return 'no migrations: start one with "holdfast migrate start"'
+  if (statuses.length === 0) return 'no migrations: start one with "holdfast migrate start BUCKET --from URL/BUCKET"'
   const rows = statuses.map((one) => [one.bucket, one.source, String(one.parked), one.error || showProgress(one)])
   return table(['BUCKET', 'SOURCE', 'PARKED', 'STATE'], rows, ['PARKED'])
 }
@@ -121,8 +121,8 @@ export function showLeftBehind(buckets: readonly LeftBehind[]): string {
   const rows = buckets.map(({ source, existsHere, hasArrived }) => [
     source,
     existsHere
-      ? `${hasArrived ? '' : 'the bucket here lacks versions of it, unless they were removed since: '}compare it with "holdfast migrate verify --from"`
-      : 'it was not copied: run "holdfast migrate start"',
+      ? `${hasArrived ? '' : 'the bucket here lacks versions of it, unless they were removed since: '}compare it with "holdfast migrate verify BUCKET --from URL/BUCKET"`
+      : 'it was not copied: run "holdfast migrate start BUCKET --from URL/BUCKET"',
   ])
   return table(['WITHOUT A MIGRATION', 'BEFORE THE OLD STORE GOES'], rows)
 }

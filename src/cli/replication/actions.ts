@@ -162,8 +162,8 @@ export async function resume(run: Run, bucket: string, { force }: { readonly for
   if (held !== '' && force !== true) {
     const other =
       specOf(job).s3 === undefined
-        ? 'promote the copy with "holdfast replication failover --force" at its site'
-        : 'restore the copy into a new bucket with "holdfast migrate start"'
+        ? 'promote the copy with "holdfast replication failover BUCKET --force" at its site'
+        : 'restore the copy into a new bucket with "holdfast migrate start BUCKET --from URL/BUCKET"'
     throw new StoreError('CONDITION_FAILED', `${held}: add --force to continue without deleting anything, or ${other}`)
   }
   if (force === true) await request(operatorOf(run), job, 'force')

@@ -182,7 +182,7 @@ function againstMachine(facts: ProtectionFacts): Answer {
 /** For what undo has given up. */
 function showFallback({ archives = [] }: ClusterStatus): string {
   return archives.some(({ point }) => point !== null)
-    ? 'for earlier deletes: "holdfast archive get"'
+    ? 'for earlier deletes: "holdfast archive get POINT BUCKET --into NEW"'
     : 'no archive has earlier deletes'
 }
 

@@ -37,7 +37,7 @@ export function isWipeDelayed({ wipe, downloading, deletesHeld }: EraseReport): 
 
 function showWipe(report: EraseReport): string[] {
   const { wipe, downloading, dryRun } = report
-  const readable = 'anybody who can read the disks can recover it, for example with "holdfast export --at"'
+  const readable = 'anybody who can read the disks can recover it, for example with "export --at"'
   if (wipe === null) {
     return [
       `The files on the disks keep the data, without a deadline, and ${readable}.`,

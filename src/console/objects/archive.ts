@@ -68,7 +68,7 @@ async function planOf(store: Store, selection: Selection, limits: CallLimits): P
     for (const { key } of page) characters += key.length
     if (seen > entriesMax || characters > keyCharactersMax) {
       const limit = 'an archive holds at most 100,000 objects and 16 MiB of names'
-      throw new StoreError('USAGE', `${limit}: select less, or use "holdfast get -r"`)
+      throw new StoreError('USAGE', `${limit}: select less, or use "holdfast get -r BUCKET/PREFIX"`)
     }
     for (const entry of await readable(page, ({ key }) => key)) add(entry)
   }

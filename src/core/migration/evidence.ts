@@ -41,7 +41,7 @@ function checkCount(
 function countWarning({ unit, counted, listed, verdict }: CountCheck): string | false {
   const advice =
     verdict === 'outdated'
-      ? 'or its count is out of date. Keep the source until "holdfast migrate verify" no longer prints this.'
+      ? 'or its count is out of date. Keep the source until "holdfast migrate verify BUCKET" no longer prints this.'
       : 'or its count is wrong: "radosgw-admin bucket check --fix" recounts, and --ignore-count goes on without the count.'
   return (
     counted > listed && `The source counts ${counted} ${unit}, but lists ${listed}. Either it hides some, ${advice}`

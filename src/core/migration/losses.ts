@@ -20,7 +20,7 @@ export interface VersionLoss extends Loss {
 export const lossesOfAll: readonly Loss[] = [
   { what: 'owners and ACLs of objects', why: "they name the source's users, so the bucket's owner owns every version" },
   { what: 'unfinished multipart uploads', why: 'their clients must start them again' },
-  { what: 'the quota of the bucket', why: 'S3 does not show it: set it with "holdfast quota set"' },
+  { what: 'the quota of the bucket', why: 'S3 does not show it: set it with "holdfast quota set BUCKET --bytes SIZE"' },
 ]
 
 const examplesMax = 3

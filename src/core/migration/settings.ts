@@ -43,8 +43,8 @@ export interface Translated {
 }
 
 const withoutCounterpart: Partial<Record<BucketSetting, string>> = {
-  notification: 'they name targets of the source: add them again with "holdfast webhook add"',
-  replication: 'it names another store: add it again with "holdfast replication add"',
+  notification: 'they name targets of the source: add them again with "holdfast webhook add NAME --url URL"',
+  replication: 'it names another store: add it again with "holdfast replication add BUCKET --to REMOTE/BUCKET"',
   website: 'Holdfast serves no websites',
   logging: 'Holdfast writes an audit log instead',
   analytics: 'Holdfast has no such reports',
@@ -231,7 +231,10 @@ function keepMinioLimits(
   if (origins.length === 0) into.losses.push(unknownOrigins)
   const kept = origins.filter((pattern) => !/\?|\*.*\*/.test(pattern))
   for (const pattern of origins.filter((one) => !kept.includes(one))) {
-    into.lose(`the origins ${pattern}`, 'a CORS rule takes one "*" and no "?": add them with "holdfast bucket cors"')
+    into.lose(
+      `the origins ${pattern}`,
+      'a CORS rule takes one "*" and no "?": add them with "holdfast bucket cors BUCKET FILE"',
+    )
   }
   if (kept.length > 0) into.keep('the origins of browsers', () => ({ cors: [ruleAllowing(kept)] }))
 }

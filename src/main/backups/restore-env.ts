@@ -21,10 +21,10 @@ import { createNodeEnv } from '../compose.ts'
 const validMs = 86_400_000
 
 const refusals: Readonly<Record<Presence, string>> = {
-  runs: 'is still running the cluster of this backup: add nodes with "holdfast meta add", permanently stop every node that you are replacing',
+  runs: 'is still running the cluster of this backup: add nodes with "holdfast meta add ID=HOST:PORT", permanently stop every node that you are replacing',
   'does not answer': 'accepts connections but does not answer: stop that process',
   'answers and requires a certificate':
-    'answers and requires a certificate, so it may hold metadata that is newer than any backup: use "holdfast meta recover" on it, or else stop that process',
+    'answers and requires a certificate, so it may hold metadata that is newer than any backup: use "holdfast meta recover --data DIR --id ID" on it, or else stop that process',
 }
 
 const serverRefusal = [

@@ -83,7 +83,8 @@ export interface ClusterSecurity {
 
 export const clusterDirDefault = './.holdfast'
 
-export const useSudo = 'run the command with sudo, or save a key of your own with "holdfast profile add"'
+export const useSudo =
+  'run the command with sudo, or save a key of your own with "holdfast profile add NAME --meta HOST:PORT"'
 
 const rewrite = 'remove it, and the next start of "holdfast up" or "holdfast server" writes it again'
 

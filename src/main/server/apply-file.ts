@@ -85,7 +85,7 @@ export async function applyStartFile(
 ): Promise<void> {
   const early = withSections(file, (section) => !lateSections.includes(section))
   const once = { digest, previous: state.current.applied }
-  const skip = `--apply: ${path} is skipped, because the cluster has had it before: "holdfast apply" enforces it`
+  const skip = `--apply: ${path} is skipped, because the cluster has had it before: "holdfast apply FILE" enforces it`
   if (once.previous === digest) return say(skip)
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     try {

@@ -204,7 +204,7 @@ export function presetWarnings(
   if (forbidsMinioKey || (isMinioKey && state.current.minioKey !== undefined)) return warnings
   const { accessKeyId, secretAccessKey } = (rootKey && readAdminKey(securityFiles(dir).adminKey)) ?? {}
   if (accessKeyId === rootKey?.accessKeyId && secretAccessKey === rootKey?.secretAccessKey) return warnings
-  const advice = 'change keys with "holdfast key add" and "holdfast key revoke"'
+  const advice = 'change keys with "holdfast key add" and "holdfast key revoke ID"'
   return [
     `${isMinioKey ? minioUserVariable : rootAccessKeyVariable} and its secret are ignored, because they apply only when a cluster is created: ${advice}`,
   ]

@@ -107,7 +107,7 @@ export class Formation {
         'run it again; if the cluster works without this member, remove it and add it with an empty directory'
       throw new StoreError(
         'CONDITION_FAILED',
-        `${doing}: "holdfast meta recover --drop-damaged" dropped records here and did not finish: ${remedy}`,
+        `${doing}: "meta recover --drop-damaged" dropped records here and did not finish: ${remedy}`,
       )
     }
     if (((await this.#files.read(newLogFile)) ?? (await this.#files.read(lossFile))) !== undefined) {

@@ -131,6 +131,6 @@ export class Contact {
 function leftBehind(node: NodeId, why: string): StoreError {
   return new StoreError(
     'WRONG_CLUSTER',
-    `meta node ${node}: ${why}: holdfast server replaces it by itself. To use a separate meta node again, empty its directory, start it and run "holdfast meta add"`,
+    `meta node ${node}: ${why}: holdfast server replaces it by itself. To use a separate meta node again, empty its directory, start it and run "holdfast meta add ID=HOST:PORT"`,
   )
 }

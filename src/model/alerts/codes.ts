@@ -5,7 +5,7 @@ export const alertCodes = {
     meaning:
       'No alert target receives messages, so a failure sends no message. After a restore on other machines, the targets are suspended, because the cluster may be a rehearsal. This is a notice: it does not change the verdict.',
     check: '`holdfast alert ls` lists the targets.',
-    act: 'Add a mail address or a chat with `holdfast alert add`. If a restored cluster replaces the original, run `holdfast takeover --yes`.',
+    act: 'Add a mail address or a chat with `holdfast alert add NAME`. If a restored cluster replaces the original, run `holdfast takeover --yes`.',
     verify: 'The message of `holdfast alert test` arrives.',
     undo: '`holdfast alert rm NAME`.',
     page: 'alerts.md',
@@ -13,7 +13,7 @@ export const alertCodes = {
   ALERT_FAILING: {
     meaning: 'An alert target did not accept its last message. The servers keep trying, and heartbeats stop meanwhile.',
     check: '`holdfast alert test` sends a message from each machine, and shows each error.',
-    act: 'Repair the receiver or the route to it. For a new address or password, repeat `holdfast alert add` with `--replace`.',
+    act: 'Repair the receiver or the route to it. For a new address or password, repeat `holdfast alert add NAME` with `--replace`.',
     verify: '`holdfast alert ls` shows the target as `ok`.',
     undo: 'Nothing to undo.',
     page: 'alerts.md#a-failing-target',

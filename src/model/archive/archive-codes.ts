@@ -18,7 +18,7 @@ export const archiveCodes = {
     ...ofPoints,
     meaning:
       'An archive has had no new point for two intervals, or for the time of `--away`. The loss of the cluster would lose all later changes.',
-    act: 'If its disk is away, mount it. If a point is in progress, raise the limit with `holdfast archive set --rate`. If no archiver runs, read `logs/archiver.log` on a machine with a meta node. With separate nodes, start an archiver.',
+    act: 'If its disk is away, mount it. If a point is in progress, raise the limit with `holdfast archive set --rate SIZE`. If no archiver runs, read `logs/archiver.log` on a machine with a meta node. With separate nodes, start an archiver.',
   },
   ARCHIVE_FAILING: {
     ...ofPoints,
@@ -80,14 +80,14 @@ export const archiveCodes = {
     ...common,
     meaning: `An archive was removed in the last hour. Its points are still in the store. ${notice}`,
     check: 'The audit log names the user.',
-    act: 'If your team did not remove it, replace the admin keys and the key of the store. `holdfast archive add` with the same address continues it.',
+    act: 'If your team did not remove it, replace the admin keys and the key of the store. `holdfast archive add --to URL` with the same address continues it.',
     verify: 'The notice clears.',
   },
   ARCHIVE_MISSING: {
     ...ofPoints,
     meaning: `The cluster has data, but no archive and no replication rule. Or it only reads the archive of another one, as after a restore. ${notice}`,
     check: '`holdfast archive status` lists the archives.',
-    act: 'Run `holdfast archive add` with an empty directory on a USB disk or a NAS, or with a new bucket or prefix. After a restore, run `holdfast takeover --yes` instead if this cluster replaces the original. Keep the files of an old archive until the new one has passed a rehearsal.',
+    act: 'Run `holdfast archive add --to DIR` with an empty directory on a USB disk or a NAS, or with a new bucket or prefix. After a restore, run `holdfast takeover --yes` instead if this cluster replaces the original. Keep the files of an old archive until the new one has passed a rehearsal.',
   },
   ARCHIVE_NOT_SEPARATE: {
     ...common,

@@ -47,7 +47,10 @@ export function newGetJob(into: string, spec: GetSpec): JobDefinition {
 export function getSpecOf({ spec }: Pick<Job, 'spec'>): GetSpec {
   const { archive, point, source, isVolume }: Partial<GetSpec> = parsedObject(spec) ?? {}
   if (typeof archive !== 'string' || typeof point !== 'string' || typeof source !== 'string') {
-    throw new StoreError('INVALID_ARGUMENT', 'the job names no archive, point or source: use "holdfast archive get"')
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      'the job names no archive, point or source: use "holdfast archive get POINT BUCKET --into NEW"',
+    )
   }
   return { archive, point, source, isVolume: isVolume === true }
 }

@@ -51,7 +51,7 @@ export const machineCodes = {
     meaning:
       'The cluster has several machines, but the meta nodes have no quorum without one of them. This is a notice: it does not change the verdict.',
     check: '`holdfast meta ls` shows the machine of each meta node.',
-    act: 'With `holdfast server`, join machines until there are three. Otherwise run three meta nodes, or two and a witness, on three machines: `holdfast meta add` each new one, then `holdfast meta remove` those that share a machine.',
+    act: 'With `holdfast server`, join machines until there are three. Otherwise run three meta nodes, or two and a witness, on three machines: run `holdfast meta add ID=HOST:PORT` for each new one, then `holdfast meta remove ID` for those that share a machine.',
     verify: 'The notice clears.',
     undo: 'Add and remove the members again.',
     page: 'nodes.md#what-the-cluster-can-lose',

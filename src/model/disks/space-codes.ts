@@ -15,7 +15,7 @@ export const spaceCodes = {
     meaning:
       'Some versions that undo keeps have no available replica. Kept data gives up its spare replicas when disks are full, so one disk can be enough for that. Live data is not affected.',
     check: '`holdfast status` names the disks that are down.',
-    act: 'Nothing, unless you need those versions. Then bring the disks back, or use `holdfast archive get`.',
+    act: 'Nothing, unless you need those versions. Then bring the disks back, or use `holdfast archive get POINT BUCKET --into NEW`.',
     verify: 'The notice clears when the disks return, or when undo has forgotten those versions.',
     undo: 'Nothing was changed.',
     page: 'undo.md#how-far-it-reaches',
@@ -81,7 +81,7 @@ export const spaceCodes = {
     meaning:
       'The cluster needed space, and reclaimed data that was deleted or overwritten after the newest metadata backup. A restore of that backup would lose those objects and volumes. Live data is not affected. This is a notice: it does not change the verdict.',
     check: 'The `backup` line of `holdfast status --details` says when the data was given up.',
-    act: 'Take a new backup with `holdfast backup`. If the notice returns, back up more often or add disks.',
+    act: 'Take a new backup with `holdfast backup FILE`. If the notice returns, back up more often or add disks.',
     verify: 'The notice clears.',
     undo: 'Not possible: the data is gone.',
     page: 'backup.md#what-a-backup-keeps',

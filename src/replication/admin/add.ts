@@ -41,7 +41,7 @@ function checkSettings({ source, target, twoWay, deletes }: NewRule, here: Bucke
   const unversioned = here.versioning === 'Enabled' ? (there.versioning === 'Enabled' ? '' : target) : source.bucket
   if (twoWay && unversioned !== '') {
     refuse(
-      `a two-way rule needs versioning on both buckets, and ${unversioned} has none: enable it with "holdfast bucket versioning"`,
+      `a two-way rule needs versioning on both buckets, and ${unversioned} has none: enable it with "holdfast bucket versioning BUCKET on"`,
     )
   }
   const [lockedHere, lockedThere] = [here.objectLock !== undefined, there.objectLock !== undefined]

@@ -63,7 +63,7 @@ export async function plannedFailover(operator: Operator, given: Job): Promise<J
   if (s3 !== undefined) {
     throw new StoreError(
       'CONDITION_FAILED',
-      'a rule to an S3 store has no failover: restore from it with "holdfast migrate start"',
+      'a rule to an S3 store has no failover: restore from it with "holdfast migrate start BUCKET --from URL/BUCKET"',
     )
   }
   if (twoWay) throw new StoreError('CONDITION_FAILED', 'a two-way rule needs no failover: write to the other site')

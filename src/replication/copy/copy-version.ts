@@ -85,7 +85,7 @@ async function checkNoConflict({ destination, signal }: Link, version: ReplicaVe
   if (there === undefined || there.isDeleteMarker) return
   if (there.sequence === version.sequence && there.s3Etag === version.s3Etag) return
   const found = `${quote(`${destination.bucket}/${version.key}`)} has another version ${there.versionId}`
-  throw new StoreError('CONFLICT', `${found}: remove it, or repair it with "holdfast replication verify"`)
+  throw new StoreError('CONFLICT', `${found}: remove it, or repair it with "holdfast replication verify BUCKET"`)
 }
 
 /** The result of the import, if the destination does not need the object's bytes. */

@@ -96,7 +96,7 @@ export class Delivery {
         await this.#note(step, `the copy is kept: ${error.message}`)
         return undefined
       }
-      const advice = error.code === 'CONFLICT' ? '; "holdfast replication verify --repair" replaces it' : ''
+      const advice = error.code === 'CONFLICT' ? '; "holdfast replication verify BUCKET --repair" replaces it' : ''
       const reason = error.message + advice
       if (step !== earlier || reason !== earlier.reason) await parked.add(this.direction, step, reason)
       return undefined

@@ -36,7 +36,7 @@ export class TraitsFound extends StoreError {
       'CHANGED',
       traits.isOffSiteCopy
         ? 'the source holds an off-site copy: add --restore or --no-restore'
-        : 'the source needs another kind of listing: run "holdfast migrate start", which finds it',
+        : 'the source needs another kind of listing: run "holdfast migrate start BUCKET --from URL/BUCKET", which finds it',
     )
     this.traits = traits
   }

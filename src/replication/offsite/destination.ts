@@ -54,7 +54,7 @@ export function credentialsOf(secret: string | undefined): Credentials {
   if (credentials !== undefined) return credentials
   throw new StoreError(
     'CONDITION_FAILED',
-    'the rule has no S3 key: give it one with "holdfast replication add --replace"',
+    'the rule has no S3 key: give it one with "holdfast replication add BUCKET --to URL/BUCKET --replace"',
   )
 }
 

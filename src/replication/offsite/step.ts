@@ -23,7 +23,7 @@ import { partBytesMin, Sender } from './sender.ts'
 export type KeyStep = Pick<Step, 'key' | 'versionId' | 'action' | 'replace' | 'bytes' | 'timeMs'>
 
 const httpDate = /^\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT$/
-const repair = '"holdfast replication verify --repair" replaces it'
+const repair = '"holdfast replication verify BUCKET --repair" replaces it'
 
 /** `isMirror`: the destination has nothing that the source has lost. */
 export function stepOfChange(change: Change, deletes: boolean, isMirror: boolean): KeyStep {

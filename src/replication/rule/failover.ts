@@ -27,7 +27,7 @@ async function drainAndVerify(rule: RuleContext): Promise<void> {
   for await (const { kind, source, destination } of comparisons) {
     if (kind === 'equal') continue
     refuse(
-      `the buckets differ in ${quote((source ?? destination).key)}: run "holdfast replication verify", with --repair --delete if the copy's own lifecycle rules expired it`,
+      `the buckets differ in ${quote((source ?? destination).key)}: run "holdfast replication verify BUCKET", with --repair --delete if the copy's own lifecycle rules expired it`,
     )
   }
   progress.setState({ drained: true })

@@ -157,7 +157,9 @@ export async function claimAgain(takeover: Takeover, job: Job): Promise<void> {
 /** Release 0.5.0 and `archive add --read-only` keep no settings, and default ones could prune the original's points. */
 function unknownSettings({ name, target }: Job): Step {
   const check = async (): Promise<void> =>
-    leave(`the settings of ${target} are unknown, so it stays read-only: run "holdfast archive add" with a new prefix`)
+    leave(
+      `the settings of ${target} are unknown, so it stays read-only: run "holdfast archive add --to URL" with a new prefix`,
+    )
   return { subject: 'archive', name, text: '', check, run: check }
 }
 

@@ -135,7 +135,7 @@ export function applyFile(
         if (conflict !== undefined) {
           await send(meta, new Plan(), batch, signal)
           const what = `${conflict.kind} ${conflict.name}`.trim()
-          const warning = `the cluster's ${what} differs from the file and may be newer, so it stays: "holdfast apply" enforces the file`
+          const warning = `the cluster's ${what} differs from the file and may be newer, so it stays: "holdfast apply FILE" enforces the file`
           return { dryRun, changes: [], warnings: [warning], skipped: true }
         }
         // A file that the cluster refuses must leave no trace in an archive's store.

@@ -68,7 +68,7 @@ export function noSuchDisk(name: string): StoreError {
   const forms = 'give a number, a serial number or MACHINE:PATH that "holdfast disk ls" shows'
   return new StoreError(
     'NOT_FOUND',
-    `the cluster has no disk ${quote(name)}: ${forms}. A new path needs "holdfast disk add"`,
+    `the cluster has no disk ${quote(name)}: ${forms}. A new path needs "holdfast disk add MACHINE:PATH"`,
   )
 }
 

@@ -10,7 +10,9 @@ const parallelMax = 2
 export const uploadsMax = 50_000
 
 export function tooManyFiles(): Error {
-  return new Error('Nothing was added: the list of uploads holds at most 50,000 files. Use "holdfast put -r" for more.')
+  return new Error(
+    'Nothing was added: the list of uploads holds at most 50,000 files. Use "holdfast put -r DIR BUCKET/PREFIX" for more.',
+  )
 }
 
 export interface PickedFile {

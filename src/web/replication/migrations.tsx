@@ -62,8 +62,8 @@ function MigrationActions({ bucket, parked }: Pick<MigrationView, 'bucket' | 'pa
           and settings, becomes writable, and no longer follows the source.
         </p>
         <p>
-          This finishes one bucket. Before you switch the source off, run <code>holdfast migrate plan --all</code> to
-          find its buckets that have no migration.
+          This finishes one bucket. Before you switch the source off, run{' '}
+          <code>holdfast migrate plan --all --from URL</code> to find its buckets that have no migration.
         </p>
         <Check name="skipParked" flag="--skip-parked" label="Finish without the versions that could not be copied" />
         <Check name="ignoreCount" flag="--ignore-count" label="Finish although the source counts more than it lists" />

@@ -204,7 +204,7 @@ describe('the summary of the status', () => {
   describe('in a failure', () => {
     const deadDisk = node('c', { disks: [{ number: 5, path: '/disks/a', serial: '', state: 'failed' }] })
     const replace = 'failed: disk 5 (c:/disks/a): EIO; mount a new drive there and run "holdfast disk replace 5"'
-    const bringBack = 'bring nodes back, and reactivate removed ones with "holdfast node activate"'
+    const bringBack = 'bring nodes back, and reactivate removed ones with "holdfast node activate ID"'
     const lost = finding('CHUNKS_LOST', 'critical', `7 chunks with no available replica: ${bringBack}`)
     const chunks = { ...empty.chunks, total: 20, degraded: 20, lost: 7, lastCopy: 3 }
     const meta = ['a', 'b', 'c'].map((machine) => ({ id: machine, machine, reachable: machine !== 'b' }))

@@ -2,7 +2,7 @@
 
 import { lineAt, literalsOf, type SourceFile } from '../../../tools/tidy/source.ts'
 
-/** Stands for text that is known only at run time, or that the author left out. It may be any number of words. */
+/** Stands for text that is known only at run time, or that the author left out. It is at least one word. */
 export const hole = '…'
 
 export interface Mention {
@@ -11,10 +11,10 @@ export interface Mention {
   /** The arguments after `holdfast`, or one flag that is named without its command. */
   readonly words: readonly string[]
   /**
-   * `line`: meant to be pasted, so nothing may be missing. `name`: quoted in a sentence, where it may leave out its
-   * arguments. `flag`: a flag alone.
+   * `line`: meant to be typed, so nothing may be missing. `span`: either a command's bare name or a whole line. `name`:
+   * without "holdfast", or with an open end, so it may leave out its arguments. `flag`: a flag alone.
    */
-  readonly kind: 'line' | 'name' | 'flag'
+  readonly kind: 'line' | 'span' | 'name' | 'flag'
 }
 
 type Found = Omit<Mention, 'place'> & { readonly at: number }
@@ -55,8 +55,16 @@ function flagsIn(text: string, offset: number): Found[] {
   return [...flags].map(({ 0: flag, index }) => ({ at: offset + index, words: [flag], kind: 'flag' }))
 }
 
+/** Whether the text before a quoted command tells the reader to type it. */
+type Advises = (before: string) => boolean
+
+/** A page mostly describes commands. */
+const pageAdvises: Advises = (before) => /\b([Rr]un|[Tt]ype):?\s\[?$/.test(before)
+/** A message mostly advises them. It only refers to one in phrases such as "a file of" and "created by". */
+const messageAdvises: Advises = (before) => !/\b(of|by|[Ff]or|to|[Aa]fter|that|saved with) $/.test(before)
+
 /** The commands in quotes or backquotes, and the flags outside of them. A quoted command of another program is skipped. */
-function mentionsInProse(text: string, offset: number, isCommand: IsCommand): Found[] {
+function mentionsInProse(text: string, offset: number, isCommand: IsCommand, advises: Advises): Found[] {
   const found: Found[] = []
   const rest = text.replace(/`([^`]+)`|(?<!\w)["“]([^"”]+)["”]|(?<!\w)'(holdfast [^']+)'/g, (all, ...groups) => {
     const [a, b, c, index] = groups as [string?, string?, string?, number?]
@@ -64,9 +72,10 @@ function mentionsInProse(text: string, offset: number, isCommand: IsCommand): Fo
     const at = offset + (index ?? 0)
     const words = wordsOf(span)
     const commands = commandsInScript(span, at)
-    const kind = /\b[Rr]un:? $/.test(text.slice(0, index)) && words.length > 3 ? 'line' : 'name'
+    const kind = span.includes('...') ? 'name' : advises(text.slice(0, index)) ? 'line' : 'span'
     if (commands.length > 0) found.push(...commands.map((one): Found => ({ ...one, kind })))
-    else if (isCommand(words) && !span.startsWith('node --')) found.push({ at, words, kind })
+    else if (isCommand(words) && !span.startsWith('node --'))
+      found.push({ at, words, kind: words.length > 3 && pageAdvises(text.slice(0, index)) ? kind : 'name' })
     else if (!/^(\w+=\S* )*[a-z./][^\s:]* /.test(span) || /^\w+=--/.test(span)) return all
     return ' '.repeat(all.length)
   })
@@ -79,7 +88,7 @@ function mentionsInMessage(text: string, isCommand: IsCommand): Found[] {
   const commands = [...unquoted]
     .map(({ 1: command = '', index: at }): Found => ({ at, words: [...wordsOf(command), hole], kind: 'name' }))
     .filter(({ words }) => isCommand([...words, '--']) || words.some((one) => one.startsWith('--')))
-  return [...commands, ...mentionsInProse(text, 0, isCommand)]
+  return [...commands, ...mentionsInProse(text, 0, isCommand, messageAdvises)]
 }
 
 function mentionsInSource(source: string, isCommand: IsCommand): Found[] {
@@ -104,7 +113,7 @@ function mentionsInSource(source: string, isCommand: IsCommand): Found[] {
     return { at, words: items.map((item) => /^\s*'(.*)'\s*$/.exec(item)?.[1] ?? hole), kind: 'line' }
   })
   const inElements = [...source.matchAll(/<code>([^<]*)<\/code>|“(.*?)”/g)].flatMap(({ 1: code, 2: quoted, index }) =>
-    mentionsInProse(`\`${(code ?? quoted ?? '').replace(/\{[^{}]*\}/g, hole)}\``, index, isCommand),
+    mentionsInProse(`\`${(code ?? quoted ?? '').replace(/\{[^{}]*\}/g, hole)}\``, index, isCommand, pageAdvises),
   )
   return [...inStrings, ...inArrays, ...inElements]
 }
@@ -113,12 +122,13 @@ function mentionsInMarkdown(page: string, isCommand: IsCommand): Found[] {
   const found: Found[] = []
   const prose = page.replace(/^ *```(\w*)\n([^]*?)^ *```/gm, (all, language: string, code: string, at: number) => {
     const isScript = ['', 'sh', 'bash', 'console', 'ini'].includes(language)
-    const inBlock = isScript ? commandsInScript(code, 0) : language === 'text' ? mentionsInMessage(code, isCommand) : []
+    const find = language === 'text' ? mentionsInMessage : mentionsInDeployment
+    const inBlock = isScript ? commandsInScript(code, 0) : find(code, isCommand)
     found.push(...inBlock.map((one) => ({ ...one, at: at + all.indexOf('\n') + 1 + one.at })))
     return ' '.repeat(all.length)
   })
   const paragraphs = [...prose.matchAll(/(?:.+\n?)+/g)]
-  return [...found, ...paragraphs.flatMap(({ 0: text, index }) => mentionsInProse(text, index, isCommand))]
+  return [...found, ...paragraphs.flatMap(({ 0: text, index }) => mentionsInProse(text, index, isCommand, pageAdvises))]
 }
 
 /** Scripts, units, rules and templates. Their flags alone are not judged, because most belong to other programs. */

@@ -4,8 +4,17 @@ import { type Command, CommanderError } from 'commander'
 import { subcommandOf } from '../../../src/cli/help/help-command.ts'
 import { headingsOf, readTopic } from '../../../src/cli/help/topics.ts'
 import { hole, type Mention } from './mentions.ts'
+import { unmetNeed } from './needs.ts'
 
-class Accepted extends Error {}
+/** Ends a parse before the command's action. */
+class Accepted extends Error {
+  readonly command: Command
+
+  constructor(command: Command) {
+    super('accepted')
+    this.command = command
+  }
+}
 
 const everyCommand = (command: Command): Command[] => [command, ...command.commands.flatMap(everyCommand)]
 const isPlaceholder = (word: string): boolean => word.includes(hole) || /^[A-Z]+$/.test(word)
@@ -21,8 +30,8 @@ export class Parser {
       ...everyCommand(program).flatMap(({ options }) => options.map(({ long }) => long)),
     ])
     for (const command of everyCommand(program)) command.showSuggestionAfterError(false)
-    program.hook('preAction', () => {
-      throw new Accepted()
+    program.hook('preAction', (_, command) => {
+      throw new Accepted(command)
     })
   }
 
@@ -51,10 +60,10 @@ export class Parser {
       if (command.registeredArguments.length === 0) return `unknown command '${next}'`
     }
     if (rest.includes('--help') || next === '--version') return undefined
-    if (next === undefined && (kind === 'name' || command === this.#program)) return undefined
+    if (next === undefined && (kind !== 'line' || command.commands.length > 0)) return undefined
     const isOpen = rest.includes(hole)
     const known = words.filter((word) => !(word.startsWith('-') && word.split('=')[0]?.includes(hole)))
-    return this.#parse(known, { mayLack: isOpen || kind === 'name', mayExceed: isOpen })
+    return this.#parse(known, { mayLack: kind === 'name' || known.length < words.length, mayExceed: isOpen })
   }
 
   #flagProblem(flag: string | undefined, only: string | undefined): string | undefined {
@@ -68,7 +77,7 @@ export class Parser {
       this.#program.parse(words, { from: 'user' })
       return undefined
     } catch (error) {
-      if (error instanceof Accepted) return undefined
+      if (error instanceof Accepted) return leeway.mayLack ? undefined : unmetNeed(error.command, words)
       if (!(error instanceof CommanderError)) throw error
       const code = error.code.replace('commander.', '')
       if (code === 'excessArguments' && leeway.mayExceed) return undefined

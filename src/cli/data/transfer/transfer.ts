@@ -363,7 +363,7 @@ export class Transfer {
       const problem = 'the name has an empty, "." or ".." segment, so it is not copied'
       throw new StoreError(
         'INVALID_ARGUMENT',
-        `${problem}: read it with "holdfast cat", or leave it out with --exclude`,
+        `${problem}: read it with "holdfast cat BUCKET/KEY", or leave it out with --exclude`,
       )
     }
     const open = async ({ object, versionId }: ObjectItem): Promise<StoredVersion | undefined> => {

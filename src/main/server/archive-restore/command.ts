@@ -56,7 +56,7 @@ function checkMachine({ state, before, disks, layout }: CheckedStart): string | 
   const { restoredPoint, unfinished } = state.current
   if (before !== undefined && unfinished !== 'archive') {
     if (restoredPoint !== undefined && unfinished === undefined && isOnlyMember(before.assignment)) return restoredPoint
-    const ways = `start it with "${startCommand(dir)}", or give another --data and other disks. "holdfast archive get" restores into a running cluster`
+    const ways = `start it with "${startCommand(dir)}", or give another --data and other disks. "holdfast archive get POINT BUCKET --into NEW" restores into a running cluster`
     throw new StoreError('ALREADY_EXISTS', `${dir} already holds a cluster, which --from never replaces: ${ways}`)
   }
   const used = disks.find((disk) => disk.state === 'used')

@@ -32,7 +32,7 @@ const variables = `${minioUserVariable} and ${minioPasswordVariable}`
 const [pollMs, pollsMax] = [50, 100]
 
 function refusal(why: string): StoreError {
-  return new StoreError('CONDITION_FAILED', `${why}: change keys with "holdfast key add" and "holdfast key revoke"`)
+  return new StoreError('CONDITION_FAILED', `${why}: change keys with "holdfast key add" and "holdfast key revoke ID"`)
 }
 
 /** Keys that were made with the old one stay, like MinIO's service accounts. */

@@ -33,8 +33,8 @@ const restrictions: readonly Restriction[] = [
     names: /^MINIO_(POLICY_(PLUGIN|OPA)|IAM_OPA)_URL$/,
     advice: 'no plugin is asked, so only policies and grants decide. See "holdfast help users"',
   },
-  { names: /^MINIO_API_REQUESTS_MAX$/, advice: 'limit requests with "holdfast user limit"' },
-  { names: /^MINIO_API_OBJECT_MAX_VERSIONS$/, advice: 'limit versions with "holdfast bucket lifecycle"' },
+  { names: /^MINIO_API_REQUESTS_MAX$/, advice: 'limit requests with "holdfast user limit NAME RATE"' },
+  { names: /^MINIO_API_OBJECT_MAX_VERSIONS$/, advice: 'limit versions with "holdfast bucket lifecycle BUCKET FILE"' },
   {
     names: /^MINIO_(STS|BROWSER_SESSION)_DURATION$/,
     advice: 'sessions last as long as Holdfast sets. See "holdfast help users"',

@@ -70,7 +70,7 @@ export class MemberControl {
   setCount(count: number): Promise<void> {
     return this.changing.run(async () => {
       const facts = this.facts()
-      const advice = 'change its members with "holdfast meta add" and "holdfast meta remove"'
+      const advice = 'change its members with "holdfast meta add ID=HOST:PORT" and "holdfast meta remove ID"'
       if (facts.machines.length === 0 || facts.members.some(({ role }) => role === 'witness')) {
         const why = facts.machines.length === 0 ? 'has no machine that runs "holdfast server"' : 'has a witness'
         throw new StoreError('CONDITION_FAILED', `this cluster ${why}: ${advice}`)

@@ -25,7 +25,7 @@ export async function removeSeparateNodes(
   const isGatewayUp = gateways.some(({ state }) => state === 'running')
   if (nodes.some(({ health }) => health !== 'down') || members.some(({ reachable }) => reachable) || isGatewayUp) {
     const steps =
-      '"holdfast node drain" its storage nodes, "holdfast meta remove" its meta node, and stop its processes'
+      'run "holdfast node drain ID" for its storage nodes and "holdfast meta remove ID" for its meta node, and stop its processes'
     throw refusal(name, `it runs, but not under "holdfast server": first ${steps}`)
   }
   const { lost } = await nodeAdmin.impact(nodes, 'remove')

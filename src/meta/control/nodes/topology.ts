@@ -118,7 +118,7 @@ export class Topology {
       if (fresh > 0 && all.size + fresh > max) {
         throw new StoreError(
           'OVERLOADED',
-          `the cluster has ${all.size} disks, and ${fresh} more would exceed the limit of ${max}: remove nodes and disks that are permanently lost ("holdfast node remove")`,
+          `the cluster has ${all.size} disks, and ${fresh} more would exceed the limit of ${max}: remove nodes and disks that are permanently lost ("holdfast node remove ID")`,
         )
       }
     }

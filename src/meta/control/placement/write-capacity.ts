@@ -201,7 +201,7 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Pla
     new PlacementRefusal('NO_PLACEMENT', withAdvice(cause, next, '; '))
   if (inactive > 0) {
     const cause = 'the nodes that could take it are in maintenance, draining or removed'
-    return refusal(cause, 'see status, and "holdfast node activate"')
+    return refusal(cause, 'see status, and "holdfast node activate ID"')
   }
   if (broken > 0) return refusal('every disk of the nodes that are up is failed or read-only')
   if ([...nodes.values()].some(({ health, faults }) => health === 'up' && faults.length > 0))
@@ -251,11 +251,13 @@ export function putCodes(
   return found(withAdvice(tooFew, hasServers && unit !== 'disk' ? serverAdvice : adviceByUnit[unit]))
 }
 
-const serverAdvice = 'bring machines back or add one; if a machine is permanently lost, "holdfast machine remove" it'
+const serverAdvice =
+  'bring machines back or add one; if a machine is permanently lost, run "holdfast machine remove NAME"'
 
 const adviceByUnit: Readonly<Record<CountedReplicas['unit'], string>> = {
-  machine: 'bring machines back or add one; if a machine is permanently lost, "holdfast node remove" its nodes',
-  node: 'bring nodes back or add some; if a node is permanently lost, "holdfast node remove" it',
+  machine:
+    'bring machines back or add one; if a machine is permanently lost, run "holdfast node remove ID" for its nodes',
+  node: 'bring nodes back or add some; if a node is permanently lost, run "holdfast node remove ID"',
   disk: 'replace failed disks or add some',
 }
 

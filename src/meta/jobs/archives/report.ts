@@ -125,7 +125,7 @@ export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExporte
   })
   if (archives.length === 0 || archives.some(({ readOnly }) => !readOnly))
     return [...findings, ...notSeparate(archives)]
-  const summary = 'this cluster only reads an archive, and has none of its own: run "holdfast archive add"'
+  const summary = 'this cluster only reads an archive, and has none of its own: run "holdfast archive add --to DIR"'
   return [...findings, { code: 'ARCHIVE_MISSING', severity: 'notice', summary }]
 }
 
@@ -133,7 +133,8 @@ export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExporte
 export const noCopyOutside: HealthFinding = {
   code: 'ARCHIVE_MISSING',
   severity: 'notice',
-  summary: 'the data has no copy outside the cluster: run "holdfast archive add" with a USB disk, a NAS or an S3 store',
+  summary:
+    'the data has no copy outside the cluster: run "holdfast archive add --to DIR" with a USB disk or a NAS, or with the URL of an S3 store',
 }
 
 /** Names the directories that may be away, once the cluster needs their chunks. `codes` are its other findings. */

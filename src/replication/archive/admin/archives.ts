@@ -42,7 +42,7 @@ export async function checkRemoval({ store, signal }: Operator, job: Job): Promi
   const reader = jobs.find((one) => one.kind === 'archive-get' && !one.paused && sourceOf(one) === job.name)
   if (reader !== undefined) {
     const why = `"archive get" still reads archive ${quote(job.name)} for ${quote(reader.name)}`
-    throw new StoreError('CONDITION_FAILED', `${why}: wait, or end it with "holdfast archive get --cancel"`)
+    throw new StoreError('CONDITION_FAILED', `${why}: wait, or end it with "holdfast archive get --cancel NEW"`)
   }
   const isSource = 'restoredPoint' in (parsedObject(job.spec) ?? {})
   if (isSource && (await store.chunks.refill.list({ from: 0, scans: false, signal })).awaitedBytes > 0) {

@@ -19,7 +19,8 @@ export async function findArchive({ store, name, signal }: Pick<Operator, 'store
   const only = name === undefined && jobs.length === 1 ? jobs[0] : undefined
   const job = only ?? jobs.find((one) => one.name === (name ?? archiveNameDefault))
   if (job !== undefined) return job
-  if (jobs.length === 0) throw new StoreError('NOT_FOUND', 'the cluster has no archive: run "holdfast archive add"')
+  if (jobs.length === 0)
+    throw new StoreError('NOT_FOUND', 'the cluster has no archive: run "holdfast archive add --to DIR"')
   const names = jobs.map((one) => quote(one.name)).join(', ')
   throw new StoreError(
     'NOT_FOUND',
@@ -50,6 +51,6 @@ export async function changeSpec(
 
 export function requireWritable(job: Job): void {
   if (!archiveSpecOf(job).readOnly) return
-  const advice = 'give this cluster its own with "holdfast archive add"'
+  const advice = 'give this cluster its own with "holdfast archive add --to DIR"'
   throw new StoreError('CONDITION_FAILED', `archive ${quote(job.name)} is read-only: ${advice}`)
 }

@@ -53,7 +53,7 @@ const sections = [
 ] as const
 
 function readRemoved(field: Field | undefined): AccessContext['removed'] {
-  field?.at('buckets')?.fail('apply never removes a bucket: use "holdfast rb"')
+  field?.at('buckets')?.fail('apply never removes a bucket: use "holdfast rb BUCKET"')
   field?.at('alerts')?.fail('to remove an alert target, write NAME: none under alerts')
   field?.at('archives')?.fail('to remove an archive, write NAME: none under archives')
   const { users, keys, groups, roles, policies } = membersOf(field, ['users', 'keys', 'groups', 'roles', 'policies'])

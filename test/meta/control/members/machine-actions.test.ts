@@ -202,7 +202,7 @@ describe('the status around a removal', () => {
     await servers.healthy()
     other.crash()
     await servers.pass(60_000)
-    expect(await findings(servers)).to.match(/^PUTS_REFUSED: .*"holdfast machine remove" it$/m)
+    expect(await findings(servers)).to.match(/^PUTS_REFUSED: .*"holdfast machine remove NAME"$/m)
     await servers.wait(servers.store.admin.machines.remove('b'))
     expect(await findings(servers)).to.match(/^REPLICAS_LIMITED: .* has no disk for the second/m)
   })

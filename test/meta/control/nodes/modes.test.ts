@@ -234,7 +234,7 @@ describe('controllers: node modes', () => {
       'no node can take another replica for 1 of them: add a node',
     )
     const advice = codes.find(({ code }) => code === 'CHUNKS_LOST')?.summary
-    expect(advice).to.include('reactivate removed ones with "holdfast node activate"')
+    expect(advice).to.include('reactivate removed ones with "holdfast node activate ID"')
     const record = await world.machine.queries.chunk(only)
     const [worth] = record === undefined ? [] : ((await world.control.whyChunk(only, record)).worth ?? [])
     expect(worth?.reason).to.match(/^removed with s1: .* "holdfast node activate s1"$/)

@@ -38,6 +38,7 @@ export const twoForms: readonly string[] = [
   'core/meta/apply-property.slow',
   'meta/keys/crashes.slow',
   'replication/offsite/simulation',
+  'sdk/undo/model',
   'storage/engine/crash-points.slow',
 ]
 

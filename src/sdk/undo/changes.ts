@@ -5,6 +5,8 @@ import type { ChangeRange } from './restore-types.ts'
 
 /** Removing all versions of a key makes each of them current for a moment. Within this time, that is one delete. */
 const removalMs = 5000
+/** How many removed versions may lie between a version and its successor. */
+const newerMax = 32
 
 /** The moment at which a version with content stopped being the current one. */
 export interface KeyChange {
@@ -25,11 +27,18 @@ function dataOf({ dataId, etag }: Listed): string {
   return `${dataId} ${etag}`
 }
 
-/** True if `newer` was there when `version` ended. */
-function hasReplaced(newer: Listed | undefined, version: Listed): newer is Listed {
-  if (newer === undefined || newer.isDeleteMarker) return false
-  if (version.replacedMs !== 0) return true
-  return newer.modifiedMs <= version.removedMs && (newer.removedMs === 0 || newer.removedIndex > version.removedIndex)
+/** True if `newer` had been removed when `version` ended, so that `version` had become current again. */
+function wasGone(newer: Listed, version: Listed): boolean {
+  if (newer.removedMs === 0) return false
+  if (version.replacedMs === 0) return newer.removedIndex <= version.removedIndex
+  return newer.removedMs <= version.replacedMs && newer.modifiedMs !== version.replacedMs
+}
+
+/** `newer` has the versions before it in the listing. */
+function successorOf(version: Listed, newer: readonly Listed[]): Listed | undefined {
+  const next = newer.findLast((one) => !wasGone(one, version))
+  if (next === undefined || next.isDeleteMarker) return undefined
+  return version.replacedMs !== 0 || next.modifiedMs <= version.removedMs ? next : undefined
 }
 
 /** Takes the versions of a key in pieces, the current one first and then the newest. */
@@ -37,7 +46,7 @@ export class KeyChanges {
   readonly key: string
   /** The present version or delete marker. Undefined if all were removed. */
   latest: Listed | undefined
-  #newer: Listed | undefined
+  readonly #newer: Listed[] = []
   #previousMs = Number.NEGATIVE_INFINITY
 
   constructor(key: string) {
@@ -53,17 +62,22 @@ export class KeyChanges {
     return this.isPresent && this.latest !== successor && this.latest?.etag === version.etag
   }
 
+  /** False for a change that the user would not miss: a restore, or an upload of the same bytes. */
+  isNotable({ kind, version, successor }: KeyChange): boolean {
+    return !this.isPresent || (kind !== 'restore' && successor?.etag !== version.etag)
+  }
+
   /** A restore is recognized only if its source is in the same piece. */
   add(versions: readonly Listed[]): KeyChange[] {
     const oldestWith = new Map(versions.length > 2 ? versions.map((one, at) => [dataOf(one), at]) : [])
     const changes: KeyChange[] = []
     for (const [at, version] of versions.entries()) {
-      const newer = this.#newer
+      const newer = this.#newer.at(-1)
       const timeMs = endOf(version)
-      this.#newer = version
+      const successor = successorOf(version, this.#newer)
+      if (this.#newer.push(version) > newerMax) this.#newer.shift()
       if (timeMs === 0) this.latest ??= version
       if (timeMs === 0 || version.isDeleteMarker) continue
-      const successor = hasReplaced(newer, version) ? newer : undefined
       const sinceMs = timeMs - this.#previousMs
       this.#previousMs = timeMs
       const wasUncovered = successor === undefined && newer !== undefined && newer.modifiedMs <= timeMs

@@ -21,7 +21,7 @@ async function readPage(meta: MetaCaller, scope: UndoScope, options: DeletedOpti
       folder: (key) => entries.push({ kind: 'prefix', key }),
       change: (change, history) => {
         const { key, versionId, size, modifiedMs, etag, removedMs, replacedMs } = change.version
-        if (key === decided || (change.kind === 'restore' && history.isPresent)) return
+        if (key === decided || !history.isNotable(change)) return
         decided = key
         // Versioning has its own list of old versions.
         if (history.isPresent && (history.latest?.etag === etag || removedMs === 0 || replacedMs !== 0)) return

@@ -28,7 +28,7 @@ interface Choice {
 
 function isSelected(change: KeyChange, history: KeyChanges, { exact }: UndoScope, burst: Burst | undefined): boolean {
   if (burst !== undefined) return isInBurst(change, burst)
-  return history.isPresent ? exact && change.kind !== 'restore' : true
+  return (exact || !history.isPresent) && history.isNotable(change)
 }
 
 /** True if a restore would replace content that was written after the burst. */

@@ -1,10 +1,12 @@
-/** A wrong delete or overwrite, and the `revert` that undoes it. */
+/** A wrong delete or overwrite, and the `revert` or `undo` that takes it back. */
 
 import { limits } from '../../model/limits.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { resolveTime } from '../../sdk/rewind/time.ts'
+import { pauseMs } from '../../sdk/undo/bursts.ts'
 import type { Facts } from '../archive/model.ts'
 import { folders } from './bucket.ts'
+import { undoBursts } from './undo-bursts.ts'
 import { delay, type Trial } from './trial.ts'
 
 interface Mistake {
@@ -46,15 +48,19 @@ async function commitAndRevert(trial: Trial, mistake: Mistake): Promise<void> {
   const keys = Object.keys(before).filter((key) => key.startsWith(prefix))
   if (keys.length === 0) return
   const beforeMs = await timeBefore(store, bucket.name)
+  const startedMs = testbed.nowMs()
   await mistake.commit(keys)
+  // After a longer pause, a part that undo has given up whole would be a burst of its own.
+  const isOneBurst = testbed.nowMs() - startedMs < pauseMs
   await delay(trial)
   // An earlier time is that of an earlier mistake.
   const atMs = Math.max(beforeMs, await advisedTime(store, bucket.name))
-  const failure = await bucket.change(before, () => testbed.revert(bucket.name, prefix, atMs))
+  const undo = isOneBurst && beforeMs % 2 === 0 ? await undoBursts(store, bucket.name, prefix, beforeMs) : undefined
+  const failure = await bucket.change(before, undo ?? (() => testbed.revert(bucket.name, prefix, atMs)))
   if (failure !== undefined) await bucket.accept()
   const horizonMs = (await store.admin.undo.get(bucket.name)).buckets[0]?.horizonMs ?? 0
   const isExcused = (testbed.hasOtherWriters || mistake.mayDisplace(keys)) && horizonMs > atMs
-  const command = `the revert of ${mistake.what} of ${keys.length} objects`
+  const command = `the ${undo ? 'undo' : 'revert'} of ${mistake.what} of ${keys.length} objects`
   const difference = async (): Promise<string | undefined> => differenceOf(await bucket.read(), before)
   await trial.judge({ command, failure, difference }, isExcused ? undefined : trial.promise)
 }

@@ -57,6 +57,8 @@ export interface Surroundings {
   readonly stdin: AsyncIterable<Uint8Array | string>
   /** Reads a line from the terminal without showing it. Undefined if stdin is not a terminal. */
   readonly promptSecret?: ((prompt: string) => Promise<string>) | undefined
+  /** Asks a question on the terminal. Undefined unless stdin and stdout are terminals. */
+  readonly prompt?: ((question: string) => Promise<string | undefined>) | undefined
   /** Resolves when stdout has accepted all the bytes. */
   writeOut(bytes: Uint8Array): Promise<void>
   /** After this call a failure of stdout only rejects `writeOut`. Without it, the process ends at once. */

@@ -45,9 +45,11 @@ import { addDefaultsCommands } from './settings/defaults.ts'
 import { addAddressCommands } from './endpoint/address-commands.ts'
 import { addRehearseCommand } from './rescue/rehearse-command.ts'
 import { addEraseCommand } from './undo/erase-command.ts'
+import { addUndoCommand } from './undo/undo-command.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
   addBucketCommands(program, surroundings)
+  addUndoCommand(program, surroundings)
   addEraseCommand(program, surroundings)
   addApplyCommand(program, surroundings)
   addWatchCommand(program, surroundings)

@@ -44,7 +44,12 @@ export class Progress {
     this.#draw()
   }
 
-  #draw(): void {
+  /** For work that has no size in bytes. */
+  count(text: string): void {
+    this.#draw(() => `${this.#label}  ${text}`)
+  }
+
+  #draw(line = (nowMs: number): string => this.line(nowMs)): void {
     if (this.#terminal.isTTY !== true) return
     const nowMs = this.#now()
     if (nowMs - this.#startMs < quietMs || nowMs - this.#drawnMs < redrawMs) return
@@ -52,7 +57,7 @@ export class Progress {
     this.#drawn = true
     // A pty whose size was never set reports 0.
     const columns = this.#terminal.columns || columnsDefault
-    this.#terminal.write(`\r\x1b[2K${this.line(nowMs).slice(0, columns - 1)}`)
+    this.#terminal.write(`\r\x1b[2K${line(nowMs).slice(0, columns - 1)}`)
   }
 
   line(nowMs: number): string {

@@ -47,6 +47,7 @@ function processSurroundings(): Surroundings {
     stderr: process.stderr,
     stdin: readStdin(),
     promptSecret: isatty(0) ? async (prompt) => (await import('./process/prompt.ts')).promptSecret(prompt) : undefined,
+    prompt: isatty(0) && isatty(1) ? async (text) => (await import('./process/prompt.ts')).prompt(text) : undefined,
     writeOut: writeStdout,
     surviveStdoutFailure,
     recentLogs: (dir) =>

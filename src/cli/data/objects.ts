@@ -1,6 +1,6 @@
 /** `ls`, `stat`, `rm`, `mb` and `rb`. */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
 import type { ListEntry } from '../../sdk/api/types.ts'
@@ -43,6 +43,7 @@ interface ListFlags extends CommonOptions, FilterFlags {
   readonly recursive?: boolean
   readonly versions?: boolean
   readonly at?: string
+  readonly deleted?: boolean
 }
 
 interface ChangeFlags extends CommonOptions {
@@ -85,6 +86,10 @@ async function listPrefix(run: Run, target: string, flags: ListFlags): Promise<v
     for await (const entry of all) {
       if (filter.selects(entry.key.slice(prefix.lastIndexOf('/') + 1))) yield entry
     }
+  }
+  if (flags.deleted === true) {
+    const { listDeleted, printDeleted } = await import('../undo/deleted.ts')
+    return (run.json ? printJsonList : printDeleted)(run, selected(listDeleted(run, bucket, prefix, delimiter)))
   }
   const point = flags.at === undefined ? undefined : await beginAt(run, bucket, { at: flags.at, prefix }, flags)
   const gaps: Gaps = { unknown: 0 }
@@ -230,6 +235,11 @@ export function addObjectCommands(program: Command, surroundings: Surroundings):
     .description('list buckets, or the objects of bucket[/prefix]')
     .option('-r, --recursive', 'list all objects under the prefix, without grouping by "/"')
     .option('--versions', 'list every version and delete marker, newest first')
+    .addOption(
+      new Option('--deleted', 'list the deleted and overwritten objects that "holdfast undo" can bring back').conflicts(
+        ['versions', 'at'],
+      ),
+    )
     .addOption(atOption('list the objects of this time').conflicts('versions'))
     .action((target: string | undefined, flags: ListFlags) =>
       runWithStore(surroundings, flags, async (run) => {
@@ -238,7 +248,7 @@ export function addObjectCommands(program: Command, surroundings: Surroundings):
         if (flags.rules !== undefined) throw new StoreError('USAGE', '--include and --exclude need a bucket')
         if (flags.versions === true) throw new StoreError('USAGE', '--versions needs a bucket')
         if (flags.at !== undefined) throw new StoreError('USAGE', '--at needs a bucket')
-        return listBuckets(run)
+        return flags.deleted === true ? (await import('../undo/deleted.ts')).listRemovedBuckets(run) : listBuckets(run)
       }),
     )
   addQueryCommands(program, surroundings)

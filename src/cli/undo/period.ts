@@ -48,7 +48,7 @@ export function showLoss({ givenUp }: Loss): string {
 async function refuseRemoved({ store, limits }: Run, bucket: string): Promise<void> {
   const { buckets } = await store.admin.undo.get(bucket, limits)
   if (buckets.length === 0 || buckets.some(({ removedMs }) => removedMs === 0)) return
-  const advice = `bring it back with "holdfast revert ${bucket} --at TIME", or give it up with "holdfast erase ${bucket} -r --deleted-only"`
+  const advice = `bring it back with "holdfast undo ${bucket}", or give it up with "holdfast erase ${bucket} -r --deleted-only"`
   throw new StoreError('CONDITION_FAILED', `bucket ${bucket} was removed, so its period cannot be set: ${advice}`)
 }
 

@@ -50,7 +50,6 @@ export function showUndoList({ buckets, defaultPeriodMs }: UndoList): string {
     one.removedMs === 0 ? '' : showTime(one.removedMs),
   ])
   const header = ['BUCKET', 'PERIOD', 'KEPT', 'SIZE', 'BACK TO (UTC)', hasRemoved ? 'REMOVED' : '']
-  const advice =
-    '\n\nTo bring a removed bucket back, name a time before its objects were deleted: holdfast revert BUCKET --at TIME'
+  const advice = '\n\nTo bring a removed bucket back: holdfast undo BUCKET'
   return table(header, rows, ['KEPT', 'SIZE']) + (hasRemoved ? advice : '')
 }

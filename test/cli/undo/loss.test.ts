@@ -85,6 +85,35 @@ describe('objects that undo has given up', () => {
   )
 
   it(
+    'are counted by undo, for the burst that they belong to',
+    withUndo(async (t) => {
+      await lose(t, ['earlier'])
+      await t.near.sleep(15_000)
+      const atMs = await lose(t, keys)
+      await addArchive(t, [atMs])
+      await t.near.sleep(15_000)
+      await lose(t, ['later'])
+      await giveUp(1 + 48)
+      await t.show('undo photos --last --yes', { says: /1 object restored/ })
+      const says = /52 objects restored.*\nundo has given up 48 objects of that time; point p0 .* has them/
+      await t.show('undo photos/d --last --yes', { code: 4, says })
+      await t.show('undo photos --all --yes', { code: 4, says: /may have given up as many as 49/ })
+      await t.near.sleep(2000)
+      expect(await notice(t, 'MASS_DELETE')).to.include('undo has given up 48 objects')
+    }),
+  )
+
+  it(
+    'leave no alert after an undo that needs none of them',
+    withUndo(async (t) => {
+      await lose(t, keys)
+      await t.until(async () => (await notice(t, 'MASS_DELETE')) !== '')
+      await t.show('undo photos --yes')
+      await t.until(async () => (await notice(t, 'MASS_DELETE')) === '')
+    }),
+  )
+
+  it(
     'fail ls and get, and reach the SDK and the console',
     withUndo(async (t) => {
       const { admin } = t.near

@@ -51,7 +51,7 @@ describe('the period of undo', () => {
       await t.show('rm photos/a')
       await t.show('rb photos')
       await t.show('bucket undo photos 30d', { code: 4, says: /was removed.*bring it back/ })
-      await t.show('bucket undo photos', { says: /REMOVED\nphotos .* 2 +8 B .*:\d\d\n[^]*holdfast revert/ })
+      await t.show('bucket undo photos', { says: /REMOVED\nphotos .* 2 +8 B .*:\d\d\n[^]*holdfast undo/ })
     }),
   )
 

@@ -63,7 +63,7 @@ function lineOf({ action, key, note }: RewindOutcome): string {
   return `${action.padEnd(7)}  ${showName(note === undefined ? key : `${key}  (${note})`)}\n`
 }
 
-class Report {
+export class Report {
   totals: Totals = noTotals
   /** Of the first key that failed. */
   code: ErrorCode | undefined

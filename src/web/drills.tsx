@@ -10,7 +10,7 @@ import { Chart } from './chart.tsx'
 import { type Step, Timeline } from './incidents.tsx'
 import { LiveDrills, useLiveDrills } from './operations/live-drills.tsx'
 import { useRights } from './session.ts'
-import { Panel, StatusIcon, showSpan, Table, type Tone, ErrorNote } from './labels.tsx'
+import { Details, Panel, StatusIcon, showSpan, Table, type Tone, ErrorNote } from './labels.tsx'
 
 type Drill = NonNullable<DrillView['drill']>
 
@@ -295,7 +295,9 @@ export function Drills(): VNode {
                 <li key={name}>
                   <div>
                     <h3>{title}</h3>
-                    <p class="note">{about}</p>
+                    <Details summary="What it does">
+                      <p>{about}</p>
+                    </Details>
                   </div>
                   <button
                     type="button"

@@ -116,7 +116,7 @@ function restoring(into: string, command: (run: Run) => Promise<void>): Call {
   return (store, _input, _limits, { tasks, remotes }) =>
     tasks.start(
       'archive',
-      `Get files back into ${into}`,
+      `Get files back into bucket ${into}`,
       (io) =>
         command(commandRun(store, remotes, io)).catch((error: unknown) => {
           if (!isStoreError(error) || error.code !== 'DATA_LOST') throw error

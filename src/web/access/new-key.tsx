@@ -30,7 +30,7 @@ function Folder({ name, zip }: NonNullable<CreatedKey['client']>['folder']): VNo
       </button>
       <small>
         It holds all of the above, including the secret key. Unzip it on the application’s machine, and run{' '}
-        <code>. {name}/env</code> in bash. S3 tools and SDKs then find the settings.
+        <code>source {name}/env</code> in bash. S3 tools and SDKs then find the settings.
       </small>
     </div>
   )

@@ -170,6 +170,10 @@ export function Dialog({ title, first, onClose }: DialogProps): VNode {
   useLayoutEffect(() => {
     if (later !== undefined) dialog.current?.querySelector('h2')?.focus()
   }, [later])
+  // A long form scrolls, and Enter submits it from any field.
+  useLayoutEffect(() => {
+    if (error !== undefined) dialog.current?.querySelector('.buttons')?.scrollIntoView({ block: 'nearest' })
+  }, [error])
   return (
     <dialog ref={dialog} aria-label={title} onClose={onClose} onCancel={(event) => busy && event.preventDefault()}>
       <form key={later} class="fields" method="post" onSubmit={onSubmit}>

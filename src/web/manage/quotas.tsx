@@ -78,7 +78,7 @@ export function Quotas(): VNode {
       </div>
       <Pending value={value} error={error} />
       {value !== undefined && (
-        <Panel title="Usage and limits" note="logical size, before replication" wide>
+        <Panel title="Usage and limits" note="each file counts once, without its copies" wide>
           <Table label="Quotas" head={['Bucket', 'Size', 'Objects', 'Actions!']} rows={rows} />
         </Panel>
       )}

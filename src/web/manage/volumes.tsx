@@ -97,7 +97,7 @@ function VolumeTable({ volumes, total, nowMs }: VolumesPage): VNode {
   }))
   const cut = total > volumes.length ? `the first ${showCount(volumes.length)} of ${showCount(total)}; ` : ''
   return (
-    <Panel title="Volumes and snapshots" note={`${cut}stored size before replication`} wide>
+    <Panel title="Volumes and snapshots" note={`${cut}stored size without copies`} wide>
       {total === 0 ? <p>There are no volumes yet.</p> : <Table label="Volumes" head={head} rows={rows} />}
     </Panel>
   )

@@ -121,7 +121,7 @@ export function Alerts(): VNode {
   return (
     <>
       <h1 tabIndex={-1}>Alerts</h1>
-      <div class="toolbar">
+      <div class="toolbar together">
         {mayManage && <AddActions />}
         {mayMute && (
           <Action label="Mute a code" submit="Mute" run={(values) => operate('/api/alert/mute', values)}>

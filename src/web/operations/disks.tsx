@@ -67,14 +67,19 @@ export function Disks(): VNode | null {
     return {
       key: `${number} ${machine} ${path}`,
       cells: [
-        number || '',
+        <strong key="disk" class="state">
+          {number ? `disk ${number}` : 'no number'}
+        </strong>,
         machine,
-        path,
-        serial,
+        <span key="path">
+          {path} {serial && <span class="note">(serial number {serial})</span>}
+        </span>,
         <span key="state" class="state">
           <StatusIcon tone={toneOf(disk)} /> {draining ? `${state}, being emptied` : state}
         </span>,
-        smart,
+        <span key="smart" class="state">
+          {smart}
+        </span>,
         usage === null ? '' : `${showBytes(usage.usedBytes)} of ${showBytes(usage.capacityBytes)}`,
         <span key="notes" class="disk-notes">
           {[reason, smartReason && `SMART: ${smartReason}`].filter(Boolean).join('; ')}
@@ -83,7 +88,7 @@ export function Disks(): VNode | null {
       ],
     }
   })
-  const head = ['Disk', 'Machine', 'Path', 'Serial number', 'State', 'SMART', 'Used#', 'Notes']
+  const head = ['Disk', 'Machine', 'Path', 'State', 'Self-test', 'Used#', 'Notes']
   return (
     <Panel title="Disks" note={showCount(disks.length)} wide>
       <Table label="Disks" head={hasActions ? [...head, 'Actions!'] : head} rows={rows} />

@@ -5,7 +5,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { LiveDrillView } from '../../console/protocol.ts'
 import type { ScenarioSummary } from '../../drills/types.ts'
 import { getJson, postJson, useQuery } from '../api.ts'
-import { Panel } from '../labels.tsx'
+import { Details, Panel } from '../labels.tsx'
 import { Action, type Step, useReload } from '../manage/forms.tsx'
 import { useRights } from '../session.ts'
 
@@ -82,7 +82,9 @@ export function LiveDrills({ view, isBusy, onChange }: LiveProps): VNode {
             <li key={scenario.name}>
               <div>
                 <h3>{scenario.title}</h3>
-                <p class="note">{scenario.about}</p>
+                <Details summary="What it does">
+                  <p>{scenario.about}</p>
+                </Details>
               </div>
               {mayRun && running === null && !isBusy && <Start scenario={scenario} onChange={onChange} />}
             </li>

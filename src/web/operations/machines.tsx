@@ -198,19 +198,19 @@ export function Machines({ state }: { readonly state: LiveState | undefined }): 
   return (
     <>
       <h1 tabIndex={-1}>Machines</h1>
-      <p>
-        <a href={linkTo('tasks')}>Background tasks</a>
-      </p>
-      {hasLogin && may('ManageAccess') && (
-        <div class="toolbar">
+      <div class="toolbar together">
+        {hasLogin && may('ManageAccess') && (
           <Action label="Add a machine" submit="Create token" run={createToken} onClose={reload}>
             <p>A new machine joins with a token.</p>
             <Choice label="Role" name="role" options={roles} />
             <Field label="Token expires after" name="ttl" initial="24h" required />
             <Field label="Number of machines" name="uses" initial="1" hint="Empty: no limit." />
           </Action>
-        </div>
-      )}
+        )}
+        <a class="button" href={linkTo('tasks')}>
+          Background tasks
+        </a>
+      </div>
       <Pending value={value} error={error} />
       <div class="panels">
         {canChange && <Tasks view="machines" />}

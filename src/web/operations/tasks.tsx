@@ -1,7 +1,7 @@
 /** The operations that this session has started, with their progress and results. */
 
 import type { VNode } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import type { TaskView } from '../../console/protocol.ts'
 import { change, postJson, type QueryResult, useQuery } from '../api.ts'
 import { ErrorNote, Panel, StatusIcon, type Tone } from '../labels.tsx'
@@ -10,6 +10,8 @@ import { linkTo } from '../route.ts'
 
 const pollMs = 1000
 const changes = new EventTarget()
+/** The task that this page has started and not shown yet. Its button may be far below the list. */
+let unseen: number | undefined
 
 const states: Readonly<Record<TaskView['state'], readonly [Tone, string]>> = {
   running: ['busy', 'running'],
@@ -28,7 +30,7 @@ export function startTask(path: string, body: unknown): Promise<TaskView> {
 
 /** Starts an operation from a dialog, which then closes. `Tasks` shows what follows. */
 export async function operate(path: string, body: unknown): Promise<void> {
-  await startTask(path, body)
+  unseen = (await startTask(path, body)).id
 }
 
 export function removeTask(id: number): Promise<void> {
@@ -70,8 +72,14 @@ export function TaskOutput({ task: { state, output, progress, error } }: { reado
 function Task({ task }: { readonly task: TaskView }): VNode {
   const { id, view, title, state, bucket } = task
   const [tone, word] = states[state]
+  const item = useRef<HTMLLIElement>(null)
+  useEffect(() => {
+    if (unseen !== id) return
+    unseen = undefined
+    item.current?.scrollIntoView({ block: 'nearest' })
+  })
   return (
-    <li>
+    <li ref={item}>
       <div class="task">
         <p role="status">
           <StatusIcon tone={tone} /> <strong>{title}</strong>: {word}
@@ -92,7 +100,7 @@ function Task({ task }: { readonly task: TaskView }): VNode {
       </div>
       <TaskOutput task={task} />
       {bucket !== undefined && (state === 'done' || state === 'warned') && (
-        <a href={linkTo('objects', bucket)}>Open {bucket}</a>
+        <a href={linkTo('objects', bucket)}>Open bucket {bucket}</a>
       )}
     </li>
   )

@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import { showBytes } from '../../cli/format.ts'
 import { causesFirst, failureOf } from '../../cli/summary/failure.ts'
+import { noticesOfProtection } from '../../cli/summary/protection.ts'
 import type { LiveState } from '../../console/protocol.ts'
 import { CodeList } from '../codes.tsx'
 import { IncidentTable } from '../incidents.tsx'
@@ -66,16 +67,18 @@ function named(survey: LiveState['survey'], status: Status | null): LiveState['s
   }))
 }
 
+/** False if another finding or a line about protection says the same. */
+function isNews({ code, coveredBy }: Status['notices'][number]): boolean {
+  return coveredBy === undefined && !noticesOfProtection.includes(code)
+}
+
 function Verdict({ state }: { readonly state: LiveState }): VNode {
   const { contact, status, sinceMs, statusMs, nowMs, survey } = state
   const [tone, word] = verdictOf(state)
   const isLive = contact === 'live'
   const silentMs = nowMs - (statusMs || sinceMs)
   const current = isLive ? status : null
-  const codes =
-    current === null
-      ? []
-      : [...causesFirst(current.codes), ...current.notices.filter(({ coveredBy }) => coveredBy === undefined)]
+  const codes = current === null ? [] : [...causesFirst(current.codes), ...current.notices.filter(isNews)]
   const next = current === null ? undefined : failureOf(current)?.next
   return (
     <section class={`verdict ${tone}`} aria-label="Verdict">
@@ -206,11 +209,11 @@ export function Overview({ live }: { readonly live: Live }): VNode {
       <Verdict state={state} />
       {status !== null && (
         <div class={contact === 'live' ? 'panels' : 'panels past'}>
-          <Capacity state={state} status={status} growth={growth} />
           <div class="stack">
             <Backup status={status} nowMs={nowMs} />
             <CanLose status={status} />
           </div>
+          <Capacity state={state} status={status} growth={growth} />
           <Endpoint status={status} />
           <Copies status={status} />
           <Refusals nowMs={nowMs} />

@@ -5,6 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'n
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { connect, type Credentials, type Store } from '../../../src/main/index.ts'
+import { newGetJob } from '../../../src/model/archive/get.ts'
 import { aBrowser, checkPage } from '../../support/browser.ts'
 import { ConsoleUser } from '../../support/console-user.ts'
 import { until } from '../../support/processes.ts'
@@ -90,7 +91,7 @@ for (const others of [[], ['b', 'c']]) {
         expect(await count(`${backup} .good`)).to.equal(0)
       })
 
-      it('adds a directory after the master key is saved, and warns that it shares the drive', async () => {
+      it('adds a directory after the master key is saved, and says that it shares the drive', async () => {
         const vault = machine.path('vault')
         mkdirSync(vault)
         await user.follow('Add an archive')
@@ -126,9 +127,19 @@ for (const others of [[], ['b', 'c']]) {
         for (const key of ['2025/old', '2026/dog']) await store.delete('photos', key)
         await store.buckets.delete('photos')
         await getBack({ Bucket: 'photos', 'New bucket': 'photos' })
-        await user.follow('Open photos')
+        await user.follow('Open bucket photos')
         await user.sees('2025/')
         expect(await read('photos', '2025/old')).to.equal('2025/old')
+      })
+
+      it('shows the result of a restore whose session has ended', async () => {
+        const spec = { archive: 'main', point: 'latest', source: 'photos/2025/', isVolume: false }
+        await store.admin.jobs.create(newGetJob('earlier', spec))
+        await user.visit(url('archive'))
+        await user.press('Show the result for earlier')
+        await checkPage(user.page, 'Restores')
+        await user.submit()
+        await user.sees(/Brought 1 version .* into bucket earlier/)
       })
 
       it('makes a point and tests a restore, and still calls a copy on the same drive no backup', async () => {
@@ -142,6 +153,37 @@ for (const others of [[], ['b', 'c']]) {
         await user.follow('Overview')
         await user.sees('No backup')
         expect(await count(`${backup} .good`)).to.equal(0)
+      })
+
+      it('adds an S3 store, gets files back from it, and removes an archive', async () => {
+        const other = machine('store')
+        await other.start(['--init', '--single'])
+        await other.ok('mb vault')
+        const { endpoint, accessKeyId, secretAccessKey } = other.file.s3!
+        await user.follow('Archive')
+        await user.press('Remove archive main')
+        await user.submit()
+        await user.sees('This cluster has no archive')
+        await user.follow('Add an archive')
+        await user.field('Where').selectOption('s3')
+        await user.page.getByText('More options').click()
+        await fill({
+          Address: `${endpoint}/vault`,
+          'Access key': accessKeyId,
+          'Secret key': 'a-wrong-secret',
+          'CA certificate': readFileSync(other.file.security!.ca, 'utf8'),
+        })
+        await user.submit()
+        await user.page.locator('dialog [role=alert]').waitFor()
+        await checkPage(user.page, 'Add an archive')
+        await fill({ 'Secret key': secretAccessKey })
+        await user.submit()
+        await user.sees(/^1 point$/)
+        await getBack({ Bucket: 'photos', 'New bucket': 'from-store' })
+        await user.sees('into bucket from-store.')
+        await checkPage(user.page, /^Archive main/)
+        expect(await read('from-store', '2026/dog')).to.equal('2026/dog')
+        expect(await user.page.evaluate('document.body.innerHTML')).not.to.include(secretAccessKey)
       })
 
       it('gives a new key with a folder that a client can use, and copies without navigator.clipboard', async () => {

@@ -272,14 +272,14 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
     await start('second')
   })
 
-  it('leads the overview with capacity, what can be lost, the backup and the copies', async () => {
+  it('leads the overview with the backup, what can be lost, capacity and the copies', async () => {
     await machine('a').ok(`backup ${machine.path('meta.backup')}`)
     await keys.follow('Overview')
     await see('migration second')
     await until('the backup shows', async () => (await textOf('Backup')).includes('Taken'))
     await checkPage(page, 'Machines')
     const titles = await page.locator('.panel h2').allTextContents()
-    expect(titles.slice(0, 4)).to.deep.equal(['Capacity', 'Backup', 'Can lose now', 'Copies and their lag'])
+    expect(titles.slice(0, 4)).to.deep.equal(['Backup', 'Can lose now', 'Capacity', 'Copies and their lag'])
     expect(await textOf('Copies and their lag'))
       .to.include('docs-copy')
       .and.include(s3Url('offsite'))

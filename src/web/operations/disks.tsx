@@ -88,7 +88,7 @@ export function Disks(): VNode | null {
       ],
     }
   })
-  const head = ['Disk', 'Machine', 'Path', 'State', 'Self-test', 'Used#', 'Notes']
+  const head = ['Disk', 'Machine', 'Path', 'State', 'Drive health', 'Used#', 'Notes']
   return (
     <Panel title="Disks" note={showCount(disks.length)} wide>
       <Table label="Disks" head={hasActions ? [...head, 'Actions!'] : head} rows={rows} />

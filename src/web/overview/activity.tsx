@@ -68,7 +68,7 @@ export function Charts({
         />
         <Chart
           {...shared}
-          title="Response time"
+          title="Delay"
           show={milliseconds}
           least={10}
           lines={[

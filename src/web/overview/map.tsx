@@ -104,9 +104,9 @@ function metaTone({ reachable, logFault, lowSpace }: Pick<Meta, 'reachable' | 'l
 }
 
 const metaRoles: Readonly<Record<string, string>> = {
-  leader: 'up, in charge',
+  leader: 'in charge',
   learner: 'catching up',
-  witness: 'up, only votes',
+  witness: 'only votes',
 }
 
 function metaState({ logFault, reachable, role }: Pick<Meta, 'logFault' | 'reachable' | 'role'>): string {

@@ -1,9 +1,18 @@
 /** The console's routes for undo and webhooks, on a real cluster in this process. */
 
 import { expect } from 'chai'
-import type { AddedWebhook, UndoChanged, UndoSetting, WebhookEntry } from '../../src/console/objects/protocol.ts'
+import type {
+  AddedWebhook,
+  BurstList,
+  DeletedPage,
+  RemovedBuckets,
+  RewindAnswer,
+  UndoChanged,
+  UndoSetting,
+  WebhookEntry,
+} from '../../src/console/objects/protocol.ts'
 import { arnOf } from '../../src/model/replication/webhooks.ts'
-import { weekMs } from '../sdk/rewind/kit.ts'
+import { contents, weekMs } from '../sdk/rewind/kit.ts'
 import { LoginKit } from '../support/console.ts'
 import { askConsole } from '../support/console-requests.ts'
 import { freePort } from '../support/processes.ts'
@@ -23,6 +32,81 @@ describe('console: undo and webhooks', () => {
 
   const get = <T>(path: string, fields = {}) => askConsole<T>(web, 'GET', path, { bucket, ...fields })
   const post = <T>(path: string, fields = {}) => askConsole<T>(web, 'POST', path, { bucket, ...fields })
+
+  async function storeAndDelete(...keys: string[]): Promise<void> {
+    await Promise.all(keys.map((key) => kit.store.put(bucket, key, 'good')))
+    await kit.store.remove(
+      bucket,
+      keys.map((key) => ({ key })),
+    )
+  }
+
+  it('lists what undo keeps of a bucket without versioning, page by page', async () => {
+    const keys = Array.from({ length: 230 }, (_, at) => `k${String(at).padStart(3, '0')}`)
+    await storeAndDelete('<b>/a', ...keys)
+    await kit.store.put(bucket, 'live/a', 'stays')
+    const listed: string[] = []
+    let pages = 0
+    for (let after: string | undefined = ''; after !== undefined; pages++) {
+      const page: DeletedPage = await get<DeletedPage>('deleted', { after })
+      listed.push(...page.entries.map(({ key }) => key))
+      after = page.next
+    }
+    expect([listed, pages]).to.deep.equal([['<b>/', ...keys], 2])
+  })
+
+  it('restores a listed object, and refuses a row that is out of date', async () => {
+    await storeAndDelete('a', 'ab', 'raced')
+    const [a, , raced] = (await get<DeletedPage>('deleted')).entries
+    await kit.store.put(bucket, 'raced', 'newer')
+    expect(await post('undo/object', a)).to.deep.equal({})
+    for (const row of [a, raced, { key: 'never' }, { key: 'ab', versionId: 'other' }])
+      expect((await post('undo/object', row)).error?.code, row?.key).to.equal('CONFLICT')
+    expect(await contents(kit.store, bucket)).to.deep.equal({ a: 'good', raced: 'newer' })
+    const overwritten = (await get<DeletedPage>('deleted')).entries.find(({ isOverwritten }) => isOverwritten)
+    await post('undo/object', overwritten)
+    expect(await contents(kit.store, bucket)).to.deep.equal({ a: 'good', raced: 'good' })
+  })
+
+  it('only counts a burst until it is applied, and says what it leaves out', async () => {
+    await storeAndDelete('d/a', 'd/raced', 'other')
+    const { bursts } = await get<BurstList>('undo/bursts', { prefix: 'd/' })
+    expect(bursts.map(({ deletes, folder }) => [deletes, folder])).to.deep.equal([[2, 'd/']])
+    const fields = { prefix: 'd/', burst: JSON.stringify(bursts[0]) }
+    expect((await post<RewindAnswer>('undo/step', fields)).outcomes).to.have.length(2)
+    expect(await contents(kit.store, bucket)).to.deep.equal({})
+    await kit.store.put(bucket, 'd/raced', 'newer')
+    expect(await post<RewindAnswer>('undo/step', { ...fields, apply: true })).to.include({ isComplete: false })
+    expect(await contents(kit.store, bucket)).to.deep.equal({ 'd/a': 'good', 'd/raced': 'newer' })
+  })
+
+  it('restores nothing for a malformed burst', async () => {
+    await storeAndDelete('a')
+    for (const burst of ['{', 'null', '7', '{}', '{"kind":"change","except":[]}', {}]) {
+      const { error } = await post('undo/step', { burst, apply: true })
+      expect(error?.code, JSON.stringify(burst)).to.equal('INVALID_ARGUMENT')
+    }
+    expect(await contents(kit.store, bucket)).to.deep.equal({})
+  })
+
+  it('restores the chosen one of two removed buckets, and never into the bucket that has its name', async () => {
+    for (const key of ['first', 'second']) {
+      await storeAndDelete(key)
+      await kit.store.buckets.delete(bucket)
+      await kit.store.buckets.create(bucket)
+      if (key === 'first') await kit.store.admin.undo.set({ bucket, periodMs: weekMs })
+    }
+    await post('bucket/undo', { period: 'off' })
+    expect(await get('deleted')).to.deep.equal({ entries: [], usesUndo: false })
+    const numbers = (await get<RemovedBuckets>('buckets/removed')).buckets.map(({ number }) => number)
+    const fields = { removed: String(Math.min(...numbers)), apply: true }
+    expect((await post('undo/step', fields)).error?.code).to.equal('ALREADY_EXISTS')
+    expect((await post('undo/step', { ...fields, removed: '99999' })).error?.code).to.equal('NOT_FOUND')
+    const { warnings } = await post<RewindAnswer>('undo/step', { ...fields, into: 'brought-back' })
+    expect(String(warnings)).to.include('settings do not return')
+    expect(await contents(kit.store, 'brought-back')).to.deep.equal({ first: 'good' })
+    expect(await contents(kit.store, bucket)).to.deep.equal({})
+  })
 
   it('sets the period, and gives up kept versions only when that is confirmed', async () => {
     await kit.store.put(bucket, 'a', 'four')

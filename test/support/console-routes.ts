@@ -55,6 +55,7 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(owners, false, 'POST /api/object/tags'),
   // These read first, and find no sample bucket. test/long/console/console-restricted.test.ts tries their changes.
   ...rows(readers, false, 'POST /api/selection/count', 'POST /api/selection/delete', 'POST /api/archive'),
+  ...rows(readers, false, 'GET /api/undo/bursts', 'POST /api/undo/step', 'POST /api/undo/object'),
   ...rows(readers, false, 'GET /api/deleted', 'POST /api/rewind/begin', 'POST /api/rewind/step'),
   ...rows(readers, false, 'POST /api/bucket/review', 'POST /api/bucket/setting'),
   ...rows(admins, false, 'GET /api/bucket/undo', 'POST /api/bucket/undo'),

@@ -4,9 +4,10 @@ import type { WebhookEntry } from '../../replication/webhook/manage.ts'
 import type { RewindStep } from '../../sdk/rewind/types.ts'
 import type { ExpiryPreview } from '../../sdk/api/bucket-types.ts'
 import type { Tags } from '../../sdk/api/object-types.ts'
+import type { Burst, BurstList } from '../../sdk/undo/restore-types.ts'
 import type { BucketUndo, UndoChanged, UndoList } from '../../sdk/undo/types.ts'
 
-export type { UndoChanged, WebhookEntry }
+export type { Burst, BurstList, UndoChanged, WebhookEntry }
 
 /** The most objects and folders that one selection names. */
 export const selectedMax = 1000
@@ -87,11 +88,22 @@ export interface AddedWebhook {
   readonly signingSecret: string
 }
 
+/** A folder has only a key. */
+export interface DeletedRow {
+  readonly key: string
+  readonly deletedMs?: number
+  /** These are set if the page uses undo. They describe the version that a restore brings back. */
+  readonly versionId?: string
+  readonly size?: number
+  readonly isOverwritten?: boolean
+}
+
 /** A page can be empty and still have a `next`. */
 export interface DeletedPage {
-  /** A folder has no time. */
-  readonly entries: readonly { readonly key: string; readonly deletedMs?: number }[]
+  readonly entries: readonly DeletedRow[]
   readonly next?: string | undefined
+  /** False: it has only what versioning keeps. */
+  readonly usesUndo: boolean
 }
 
 export interface RemovedBuckets {
@@ -103,4 +115,6 @@ export interface RemovedBuckets {
 export interface RewindAnswer extends RewindStep {
   /** In the last step, if it has a loss: where the archive has those objects. */
   readonly archive?: string
+  /** In a step of undo: what the user cannot see, and what does not come back. */
+  readonly warnings?: readonly string[]
 }

@@ -1,28 +1,18 @@
-/** Rewind, deleted objects and new folders. The page asks for each step of a rewind, so the console keeps no state. */
+/** The revert to a time, and new folders. The page asks for each step of a revert, so the console keeps no state. */
 
 import { findArchiveAdvice } from '../../cli/data/rewind/archive.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { isCleanPath, quote } from '../../model/names.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
-import type { RewindStart } from '../../sdk/rewind/types.ts'
+import type { RewindStart, RewindStep } from '../../sdk/rewind/types.ts'
 import type { Input } from '../routes/input.ts'
-import type { DeletedPage, RemovedBuckets, RewindAnswer } from './protocol.ts'
+import type { RewindAnswer } from './protocol.ts'
 
 const stepMax = 200
 
 export function beginRewind(store: Store, input: Input, limits: CallLimits): Promise<RewindStart> {
   const options = { prefix: input.optional('prefix'), at: input.text('at'), into: input.optional('into') || undefined }
   return store.rewind.begin(input.userBucket(), { ...limits, ...options })
-}
-
-export async function listRemoved(store: Store, _input: Input, limits: CallLimits): Promise<RemovedBuckets> {
-  try {
-    const removed = (await store.admin.undo.get(undefined, limits)).buckets.filter(({ removedMs }) => removedMs !== 0)
-    return { buckets: removed.sort((a, b) => b.removedMs - a.removedMs).slice(0, stepMax), total: removed.length }
-  } catch (error) {
-    if (isStoreError(error) && error.code === 'INCOMPATIBLE_VERSION') return { buckets: [], total: 0 }
-    throw error
-  }
 }
 
 /** It only plans, unless `apply` is set. */
@@ -49,31 +39,18 @@ export async function rewindStep(store: Store, input: Input, limits: CallLimits)
       limit: stepMax,
     },
   )
-  const { loss, next } = step
-  if (loss === undefined || next !== undefined) return step
-  return { ...step, archive: (await findArchiveAdvice(store, { ...place, loss }, limits)).text }
+  return withArchiveAdvice(store, place, step, limits)
 }
 
-/** A folder counts as deleted if it has versions and no current object. */
-export async function listDeleted(store: Store, input: Input, limits: CallLimits): Promise<DeletedPage> {
-  const bucket = input.userBucket()
-  const delimiter = input.flag('recursive') ? undefined : '/'
-  const options = {
-    ...limits,
-    prefix: input.optional('prefix'),
-    after: input.optional('after'),
-    delimiter,
-    limit: stepMax,
-  }
-  const { entries, prefixes, next } = await store.listVersions(bucket, options)
-  // Every current name has a version too, so a page of the same size reaches at least as far.
-  const current = new Set(prefixes.length === 0 ? [] : (await store.listPage(bucket, options)).prefixes)
-  const folders = prefixes.filter((key) => !current.has(key)).map((key) => ({ key }))
-  const markers = entries.filter(({ isLatest, isDeleteMarker }) => isLatest && isDeleteMarker)
-  return {
-    entries: [...folders, ...markers.map(({ key, modifiedMs }) => ({ key, deletedMs: modifiedMs }))],
-    next: next?.after,
-  }
+export async function withArchiveAdvice(
+  store: Store,
+  { bucket, prefix }: Pick<RewindStart, 'bucket' | 'prefix'>,
+  step: RewindStep,
+  limits: CallLimits,
+): Promise<RewindAnswer> {
+  const { loss, next } = step
+  if (loss === undefined || next !== undefined) return step
+  return { ...step, archive: (await findArchiveAdvice(store, { bucket, prefix, loss }, limits)).text }
 }
 
 /** A folder is an empty object whose key ends in "/", as in other S3 tools. */

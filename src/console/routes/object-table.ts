@@ -2,17 +2,18 @@
 
 import { downloadArchive, offerArchive } from '../objects/archive.ts'
 import { reviewSetting, saveSetting } from '../objects/bucket-settings.ts'
+import { listDeleted, listRemoved } from '../objects/deleted.ts'
 import { sendImage, showPreview } from '../objects/preview.ts'
 import { removeStep } from '../objects/removal.ts'
-import { beginRewind, createFolder, listDeleted, listRemoved, rewindStep } from '../objects/rewind.ts'
+import { beginRewind, createFolder, rewindStep } from '../objects/rewind.ts'
 import { checkRights, listFolders } from '../objects/rights.ts'
 import { countSelection } from '../objects/selection.ts'
 import { shareObject, showSharing } from '../objects/share.ts'
 import { setTags, showTags } from '../objects/tags.ts'
-import { setUndoPeriod, showUndoSetting } from '../objects/undo.ts'
+import { listBursts, restoreObject, setUndoPeriod, showUndoSetting, undoStep } from '../objects/undo.ts'
 import { addBucketWebhook, listBucketWebhooks, removeBucketWebhook } from '../objects/webhooks.ts'
 import { listBuckets, listObjects, showObject } from './browse.ts'
-import { calling, type Route } from './route.ts'
+import { calling, reading, type Route } from './route.ts'
 import { download, upload } from './transfers.ts'
 import { listVersions, restoreVersion, setEncryption, setVersioning, setMinioCompatible } from './versions.ts'
 
@@ -48,6 +49,15 @@ export const objectRoutes: readonly Route[] = [
   { method: 'POST', path: '/api/object/restore', permission: 's3:PutObject', answer: calling(restoreVersion) },
   { method: 'GET', path: '/api/deleted', permission: 's3:ListBucketVersions', answer: calling(listDeleted) },
   { method: 'GET', path: '/api/buckets/removed', permission: 'holdfast:Undo', answer: calling(listRemoved) },
+  { method: 'GET', path: '/api/undo/bursts', permission: 's3:ListBucketVersions', answer: reading(listBursts) },
+  {
+    method: 'POST',
+    path: '/api/undo/step',
+    permission: 's3:PutObject',
+    bodyBytesMax: largeBytesMax,
+    answer: calling(undoStep),
+  },
+  { method: 'POST', path: '/api/undo/object', permission: 's3:PutObject', answer: calling(restoreObject) },
   { method: 'POST', path: '/api/rewind/begin', permission: 's3:ListBucketVersions', answer: calling(beginRewind) },
   { method: 'POST', path: '/api/rewind/step', permission: 's3:PutObject', answer: calling(rewindStep) },
   { method: 'POST', path: '/api/folder/create', permission: 's3:PutObject', answer: calling(createFolder) },

@@ -111,3 +111,20 @@ export function calling(call: Call): GuardedRoute['answer'] {
     }
   }
 }
+
+/** Like `calling`, for a read of many pages. It stops when the browser no longer waits for it. */
+export function reading(call: Call): GuardedRoute['answer'] {
+  return async (context) => {
+    const signals = [context.caller.signal, context.request.signal]
+    const stopped = new AbortController()
+    const stop = (): void => stopped.abort(signals.find(({ aborted }) => aborted)?.reason)
+    for (const signal of signals) signal.throwIfAborted()
+    for (const signal of signals) signal.addEventListener('abort', stop)
+    const { signal } = stopped
+    try {
+      return await calling((store, input, limits, caller) => call(store, input, { ...limits, signal }, caller))(context)
+    } finally {
+      for (const one of signals) one.removeEventListener('abort', stop)
+    }
+  }
+}

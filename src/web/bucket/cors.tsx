@@ -63,6 +63,13 @@ function describe(rule: CorsRule): string {
 export function Cors(of: SettingProps): VNode {
   const { cors: rules = [] } = of.details.config
   return (
-    <Rules {...{ of, rules, blank, describe, finish }} setting="cors" title="CORS" noun="CORS rule" fields={fieldsOf} />
+    <Rules
+      {...{ of, rules, blank, describe, finish }}
+      setting="cors"
+      title="CORS"
+      purpose="A rule lets the pages of another website use this bucket."
+      noun="CORS rule"
+      fields={fieldsOf}
+    />
   )
 }

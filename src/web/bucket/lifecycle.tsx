@@ -40,7 +40,7 @@ function fieldsOf(rule: LifecycleRule, patch: Patch<LifecycleRule>): VNode {
         {count('noncurrentKept', 'Older versions to keep anyway')}
       </div>
       <Check
-        label="Remove delete markers that have no versions"
+        label="Forget a deleted name once its last version is gone"
         checked={rule.expireDeleteMarkers === true}
         onValue={(isSet) => patch({ expireDeleteMarkers: isSet || undefined })}
       />
@@ -64,6 +64,7 @@ export function Lifecycle(of: SettingProps): VNode {
       {...{ of, rules, blank }}
       setting="lifecycle"
       title="Lifecycle"
+      purpose="A rule deletes objects or their older versions when they reach an age."
       noun="lifecycle rule"
       describe={describeRule}
       fields={fieldsOf}

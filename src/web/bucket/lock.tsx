@@ -56,6 +56,7 @@ export function Lock(of: SettingProps): VNode {
   return (
     <Panel title="Object lock" wide>
       <p>Object lock is {objectLock === undefined ? 'off' : describeLock(objectLock)}.</p>
+      <p class="note">It keeps stored versions from being deleted for a set time.</p>
       {of.mayEdit && (
         <div class="pages">
           <Editor {...{ of, label, initial, documentOf }} setting="objectLock" title={label} fields={fieldsOf} />

@@ -64,7 +64,7 @@ export function Policy(of: SettingProps): VNode {
   return (
     <Panel title="Policy" wide>
       {policy === undefined ? (
-        <p class="note">No policy.</p>
+        <p class="note">No policy. A policy gives further users, or everyone, access to this bucket.</p>
       ) : (
         <pre class="document" tabIndex={0}>
           {policy}

@@ -19,6 +19,8 @@ interface RulesProps<Rule> {
   readonly of: SettingProps
   readonly setting: 'lifecycle' | 'cors'
   readonly title: string
+  /** What such rules are for, in one sentence. */
+  readonly purpose: string
   /** Such as `CORS rule`. */
   readonly noun: string
   readonly rules: readonly Rule[]
@@ -42,7 +44,7 @@ export function Rules<Rule>(props: RulesProps<Rule>): VNode {
   )
   return (
     <Panel title={title} wide>
-      {rules.length === 0 && <p class="note">No rules.</p>}
+      {rules.length === 0 && <p class="note">No rules. {props.purpose}</p>}
       <ul class="items">
         {rules.map((rule, at) => (
           <li key={at}>

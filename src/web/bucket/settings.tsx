@@ -49,6 +49,15 @@ const general: Readonly<Record<string, string>> = {
   notification: 'notifications',
 }
 
+const plainNames: Readonly<Record<string, string>> = {
+  owner: 'Owner',
+  versioning: 'Versioning',
+  encryption: 'Encryption',
+  'idle uploads': 'Unfinished uploads',
+  'change feed': 'Log of changes',
+  notification: 'Webhook',
+}
+
 /** The rights to read, or to change, each setting. */
 export function settingQuestions(bucket: string, verb: 'Get' | 'Put' = 'Get'): Question[] {
   return Object.values(actions).map((action) => ({ action: verb + action, bucket }))
@@ -80,7 +89,7 @@ function General({ details, mayEdit, reload }: GeneralProps): VNode {
       <dl class="facts">
         {facts.map(([name, text]) => (
           <div key={`${name} ${text}`}>
-            <dt>{name}</dt>
+            <dt>{plainNames[name] ?? name}</dt>
             <dd>{showName(text)}</dd>
           </div>
         ))}
@@ -117,7 +126,7 @@ function General({ details, mayEdit, reload }: GeneralProps): VNode {
           'minioCompatible',
           `Turn ${minioState} MinIO compatibility`,
           minioState,
-          `While it is on, ${minioCompatibleEffects}.`,
+          `It is only for programs that were written for MinIO. While it is on, ${minioCompatibleEffects}.`,
         )}
       </div>
     </Panel>

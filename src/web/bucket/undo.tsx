@@ -34,7 +34,7 @@ function Setting({ setting, reload }: { readonly setting: UndoSetting; readonly 
   ]
   return (
     <>
-      <p>
+      <p class="note lead">
         {periodMs === 0
           ? 'Undo is off. Without versioning, a delete or an overwrite is permanent.'
           : 'Deleted and overwritten objects can be restored for this period, or for less if space runs short.'}

@@ -5,6 +5,7 @@ import { showName } from '../../cli/format.ts'
 import { change, withQuery } from '../api.ts'
 import type { May } from '../objects/rights.ts'
 import { linkTo } from '../route.ts'
+import { WayBack } from '../undo/way-back.tsx'
 import { Action, Field } from './forms.tsx'
 
 export function CreateBucket({ reload }: { readonly reload: () => void }): VNode {
@@ -48,7 +49,8 @@ export function ObjectActions({ bucket, name, may, onDeleted }: ObjectActionsPro
       )}
       {may({ action: 'DeleteObject', bucket, key: name }) && (
         <Action label="Delete" title={`Delete ${showName(name)}`} danger run={run}>
-          <p>The object is deleted from bucket {bucket} permanently, unless the bucket has versioning or undo.</p>
+          <p>This deletes the object from bucket {bucket}.</p>
+          <WayBack bucket={bucket} />
         </Action>
       )}
     </div>
@@ -75,7 +77,7 @@ export function Search({ bucket, folder, search }: SearchProps): VNode {
         type="search"
         name="prefix"
         aria-label="Search by prefix"
-        placeholder="Prefix, or folder/"
+        placeholder="Start of a name, or folder/"
         autocapitalize="off"
         spellcheck={false}
         defaultValue={search}

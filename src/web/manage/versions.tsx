@@ -87,9 +87,9 @@ export function Versions({
       </div>
     )
     const facts = [
-      `${versionId}${isLatest ? ' (latest)' : ''}`,
+      `${showTime(modifiedMs)}${isLatest ? ' (latest)' : ''}`,
       isDeleteMarker ? 'deleted' : showBytes(size),
-      showTime(modifiedMs),
+      versionId,
     ]
     return { key: versionId, cells: [...facts, actions] }
   })
@@ -97,7 +97,7 @@ export function Versions({
   return (
     <div class="below">
       <Panel title="Versions" wide>
-        <Table label="Versions" head={['Version id', 'Size#', 'Modified (UTC)', 'Actions!']} rows={rows} />
+        <Table label="Versions" head={['Time (UTC)', 'Size#', 'Version id', 'Actions!']} rows={rows} />
         {(value.more || starts.length > 1) && (
           <p class="pages">
             <button type="button" disabled={starts.length === 1} onClick={() => setStarts(starts.slice(0, -1))}>

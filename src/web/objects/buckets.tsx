@@ -10,9 +10,9 @@ import { useQuery } from '../api.ts'
 import { Panel, Pending, showCount, Table } from '../labels.tsx'
 import { useReload } from '../manage/forms.tsx'
 import { CreateBucket, DeleteBucket } from '../manage/object-actions.tsx'
-import { Removed } from '../rewind/removed.tsx'
 import { linkTo } from '../route.ts'
 import { useRights } from '../session.ts'
+import { Removed } from '../undo/removed.tsx'
 import { FolderLinks } from './places.tsx'
 import { type Question, useFolders, useMay } from './rights.ts'
 
@@ -46,7 +46,7 @@ function BucketTable({ names, buckets, folders, reload }: TableProps): VNode {
     const action = may(toDelete(name)) && <DeleteBucket bucket={name} reload={reload} />
     return { key: name, cells: hasActions ? [...cells, action] : cells }
   })
-  const head = ['Name', 'Objects#', 'Bytes#', 'Created (UTC)', ...(hasActions ? ['Actions!'] : [])]
+  const head = ['Name', 'Objects#', 'Size#', 'Created (UTC)', ...(hasActions ? ['Actions!'] : [])]
   return <Table label="Buckets" head={head} rows={rows} />
 }
 

@@ -14,6 +14,7 @@ import type { BucketDetails } from '../../sdk/api/bucket-types.ts'
 import { messageOf, postJson, useQuery, withQuery } from '../api.ts'
 import { ErrorNote, Pending, showCount } from '../labels.tsx'
 import { Check, Dialog, type Step } from '../manage/forms.tsx'
+import { WayBack } from '../undo/way-back.tsx'
 import { toList, useMay } from './rights.ts'
 
 const keptShownMax = 20
@@ -50,7 +51,7 @@ export function ArchiveDialog({ selection, onClose }: BulkProps): VNode {
           )}
           {value.renamed > 0 && (
             <p class="trouble">
-              Renamed in the archive: {counted(value.renamed, 'object')} whose name is unsafe, or too like another for
+              Renamed in the ZIP file: {counted(value.renamed, 'object')} whose name is unsafe, or too like another for
               some filesystems.
             </p>
           )}
@@ -167,22 +168,6 @@ function Removal({ selection, versions, total, onEnd }: RemovalProps): VNode {
   )
 }
 
-/** `details` is undefined if the user may not read the bucket's versioning. */
-function consequenceOf(details: BucketDetails | undefined, versions: boolean, hasFolders: boolean): string {
-  if (versions) {
-    const uncounted = hasFolders ? ', also those of objects that were deleted before and are not counted here' : ''
-    return `Every version and delete marker is deleted${uncounted}. That is permanent unless undo is on. Versions under object lock stay.`
-  }
-  if (details === undefined) return 'They are deleted permanently, unless the bucket has versioning or undo.'
-  const { versioning } = details.config
-  if (versioning === undefined)
-    return 'The bucket has no versioning, so they are deleted permanently unless undo is on.'
-  if (versioning === 'Enabled') {
-    return 'The bucket has versioning: each object gets a delete marker. Its versions stay, use space and can be restored.'
-  }
-  return 'Versioning is suspended: objects without a version id are deleted permanently unless undo is on. Other versions stay and use space.'
-}
-
 /** `onEnd` is called when deleting has ended, even if the dialog was closed before. */
 export function DeleteDialog({ selection, onClose, onEnd }: BulkProps & Pick<RemovalProps, 'onEnd'>): VNode {
   const { bucket, key, folder } = selection
@@ -211,7 +196,14 @@ export function DeleteDialog({ selection, onClose, onEnd }: BulkProps & Pick<Rem
           from bucket {bucket}.
         </p>
       )}
-      <p class={versions ? 'trouble' : undefined}>{consequenceOf(details, versions, folder.length > 0)}</p>
+      {versions && (
+        <p class="trouble">
+          All earlier versions are deleted too
+          {folder.length > 0 && ', also those of objects that were deleted before and are not counted here'}. Versions
+          under object lock stay.
+        </p>
+      )}
+      <WayBack bucket={bucket} allVersions={versions} />
       {mayHaveVersions && toPurge.every(may) && (
         <Check label="Delete all versions too" checked={versions} onValue={setVersions} />
       )}

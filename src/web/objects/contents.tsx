@@ -8,9 +8,9 @@ import { Panel, Pending, showCount } from '../labels.tsx'
 import { useReload } from '../manage/forms.tsx'
 import { ObjectActions } from '../manage/object-actions.tsx'
 import { isActive, type UploadQueue } from '../manage/upload-queue.ts'
-import { ShowDeleted } from '../rewind/deleted.tsx'
 import { linkTo } from '../route.ts'
 import { useRights } from '../session.ts'
+import { ShowDeleted } from '../undo/deleted.tsx'
 import { ArchiveDialog, DeleteDialog } from './bulk.tsx'
 import { byName, type Entries, type Row, useEntries } from './entries.ts'
 import { folderOf } from './places.tsx'
@@ -188,7 +188,9 @@ export function Contents({ bucket, prefix, search, uploads }: Place): VNode {
           )}
         </Panel>
       )}
-      {may(toSeeVersions) && <ShowDeleted key={`${version} ${settled}`} query={query} folder={folderOf(prefix)} />}
+      {may(toSeeVersions) && (
+        <ShowDeleted version={`${version} ${settled}`} query={query} folder={folderOf(prefix)} onChanged={reload} />
+      )}
       {dialog?.verb === 'Download' && <ArchiveDialog selection={dialog.selection} onClose={onClose} />}
       {dialog?.verb === 'Delete' && <DeleteDialog selection={dialog.selection} onClose={onClose} onEnd={onDeleted} />}
     </>

@@ -11,6 +11,14 @@ import { useQuery, withQuery } from '../api.ts'
 import { ErrorNote, Panel, StatusIcon, showCount, type Tone } from '../labels.tsx'
 import { useRights } from '../session.ts'
 
+const stateWords: Readonly<Record<string, string>> = {
+  current: 'ok',
+  stale: 'being checked',
+  corrupt: 'damaged',
+  copying: 'being copied',
+  deleting: 'being deleted',
+}
+
 function replicaTone(state: string): Tone {
   if (state === 'current') return 'good'
   if (state === 'replaced') return 'none'
@@ -75,7 +83,8 @@ function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]
           const shown = repaired && (state === 'lost' || state === 'corrupt') ? 'replaced' : state
           return (
             <li key={disk}>
-              <StatusIcon tone={replicaTone(shown)} /> <strong>{node}</strong> disk {disk} <span>{shown}</span>
+              <StatusIcon tone={replicaTone(shown)} /> <strong>{node}</strong> disk {disk}{' '}
+              <span>{stateWords[shown] ?? shown}</span>
             </li>
           )
         })}
@@ -95,11 +104,14 @@ interface DetailsProps {
 export function ObjectDetails({ page, turn, children }: DetailsProps): VNode {
   const { object, chunks, from, total } = page
   const facts = [
-    ['Size', `${showBytes(object.size)} (${showCount(object.size)})`],
-    ['Etag', object.etag],
-    ['Version', String(object.version)],
+    [
+      'Size',
+      object.size < 1024 ? showBytes(object.size) : `${showBytes(object.size)} (${showCount(object.size)} bytes)`,
+    ],
     ['Modified', `${showTime(object.modifiedMs)} UTC`],
     ['Type', object.contentType],
+    ['ETag', object.etag],
+    ['Version in the SDK', String(object.version)],
     ...Object.entries(object.metadata),
   ]
   const end = from + chunks.length
@@ -118,8 +130,12 @@ export function ObjectDetails({ page, turn, children }: DetailsProps): VNode {
         </dl>
       </Panel>
       {children}
-      <Panel title="Chunks and replicas" note={note} wide>
-        {total === 0 && <p>The object is empty and has no chunks.</p>}
+      <Panel title="Where it is stored" note={note} wide>
+        <p class="note">
+          {total === 0
+            ? 'The object is empty, so no disk holds anything of it.'
+            : 'An object is stored in pieces, called chunks. These disks hold each of them.'}
+        </p>
         <ol class="chunks">
           {chunks.map((chunk, at) => (
             <Chunk key={`${from + at} ${chunk.id}`} chunk={chunk} number={from + at + 1} />

@@ -10,9 +10,10 @@ import { BucketErasure } from '../manage/erasure.tsx'
 import { Action, Field, useReload } from '../manage/forms.tsx'
 import { Search } from '../manage/object-actions.tsx'
 import type { PickedFile } from '../manage/upload-queue.ts'
-import { Rewind } from '../rewind/rewind.tsx'
 import { linkTo } from '../route.ts'
 import { useRights } from '../session.ts'
+import { UndoChanges } from '../undo/restore.tsx'
+import { Revert } from '../undo/revert.tsx'
 import { Contents, type Place } from './contents.tsx'
 import { Pickers } from './pickers.tsx'
 import { Breadcrumbs, FolderLinks, linkToSettings } from './places.tsx'
@@ -83,7 +84,12 @@ export function Listing(place: Place): VNode {
               Settings
             </a>
           )}
-          {mayUpload && may(asked.versions) && <Rewind bucket={bucket} prefix={prefix} onEnd={reload} />}
+          {mayUpload && may(asked.versions) && (
+            <>
+              <UndoChanges label="Undo" place={{ bucket, prefix }} onClose={reload} />
+              <Revert bucket={bucket} prefix={prefix} onEnd={reload} />
+            </>
+          )}
           {mayUpload && <NewFolder bucket={bucket} prefix={uploadFolder} onClose={reload} />}
           {mayUpload && <Pickers place={showName(`${bucket}/${uploadFolder}`)} onFiles={onFiles} />}
         </div>

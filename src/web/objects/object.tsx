@@ -10,6 +10,7 @@ import { useReload } from '../manage/forms.tsx'
 import { ObjectActions } from '../manage/object-actions.tsx'
 import { Share, Versions } from '../manage/versions.tsx'
 import { linkTo } from '../route.ts'
+import { UndoChanges } from '../undo/restore.tsx'
 import { ObjectDetails } from './details.tsx'
 import { Breadcrumbs, folderOf } from './places.tsx'
 import { PreviewPanel } from './preview.tsx'
@@ -28,7 +29,7 @@ export function ObjectView({ bucket, name, version }: ObjectViewProps): VNode {
   const toSeeVersions = { ...toList(bucket, name, true), action: 'ListBucketVersions' }
   const { may } = useMay([
     toSeeVersions,
-    ...['GetObject', 'DeleteObject', 'GetObjectTagging', 'PutObjectTagging'].map(to),
+    ...['GetObject', 'PutObject', 'DeleteObject', 'GetObjectTagging', 'PutObjectTagging'].map(to),
   ])
   const toFolder = (): void => {
     location.hash = linkTo('objects', bucket, folderOf(name))
@@ -44,15 +45,22 @@ export function ObjectView({ bucket, name, version }: ObjectViewProps): VNode {
     `${version} ${restores}`,
   )
   const object = { bucket, name }
+  const mayRead = value !== undefined && may(to('GetObject'))
+  const mayUndo = may(toSeeVersions) && may(to('PutObject'))
   const versions = may(toSeeVersions) && <Versions key={restores} {...object} onRestored={onRestored} />
   return (
     <>
       <h1 tabIndex={-1}>{showName(name)}</h1>
       <Breadcrumbs bucket={bucket} at={name} />
-      {value !== undefined && may(to('GetObject')) && (
+      {(mayRead || mayUndo) && (
         <div class="toolbar">
-          <ObjectActions {...object} may={may} onDeleted={toFolder} />
-          <Share {...object} />
+          {mayRead && <ObjectActions {...object} may={may} onDeleted={toFolder} />}
+          <div class="actions">
+            {mayUndo && (
+              <UndoChanges label="Undo" place={{ bucket, prefix: name, exact: 'true' }} onClose={onRestored} />
+            )}
+            {mayRead && <Share {...object} />}
+          </div>
         </div>
       )}
       <Pending value={value} error={error} />

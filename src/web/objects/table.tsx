@@ -73,7 +73,7 @@ export function EntryTable(props: EntryTableProps): VNode {
       <tbody>
         {rows.map((row) => {
           const { key, isPrefix } = row
-          const name = showName(key.slice(folder.length)) || '(the prefix itself)'
+          const name = showName(key.slice(folder.length)) || '(this folder)'
           return (
             <tr key={idOf(row)} class={selecting?.isSelected(row) ? 'selected' : undefined}>
               <td>

@@ -148,7 +148,7 @@ requires(aBrowser).describe('long: objects and buckets in the console', () => {
     await Promise.all([put('a/held', 'x', { legalHold: true }), put('a/free'), put('b/1'), put('c/1')])
     await openFolder()
     await user.press('Delete a/')
-    await user.sees('each object gets a delete marker')
+    await user.sees('The bucket has versioning, so the data stays')
     await checkPage(user.page, 'Delete a/')
     await user.field('Delete all versions too').click()
     expect(await user.page.locator('dialog .trouble').textContent()).to.include('objects that were deleted before')
@@ -222,7 +222,7 @@ requires(aBrowser).describe('long: objects and buckets in the console', () => {
     try {
       await user.visit(`${readOnly.url}#/objects/${bucket}`)
       await user.follow('a.txt')
-      await user.sees('Chunks and replicas')
+      await user.sees('Where it is stored')
       expect(await user.page.locator('main :is(a, button)').allTextContents()).to.deep.equal([
         'buckets',
         bucket,

@@ -108,7 +108,8 @@ requires(aBrowser).describe('real processes: restricted users in the console', (
     await offers(
       'buckets',
       'Search',
-      'Rewind',
+      'Undo',
+      'Revert to a time',
       'New folder',
       'Upload folder',
       'Upload files',
@@ -180,6 +181,25 @@ requires(aBrowser).describe('real processes: restricted users in the console', (
     expect((await store.listPage('home', { prefix: 'u/eve/' })).entries.map(({ key }) => key)).to.deep.equal([
       'u/eve/d/keep',
     ])
+  })
+
+  it('lets a user without holdfast:Undo restore what versioning keeps, and nothing that only undo keeps', async () => {
+    await store.buckets.create('shared', { config: { versioning: 'Enabled' } })
+    await store.admin.undo.set({ bucket: 'shared', periodMs: 86_400_000 })
+    await store.put('shared', 'marked', 'kept by versioning')
+    await store.delete('shared', 'marked')
+    const { versionId } = await store.put('shared', 'purged', 'kept by undo')
+    await store.remove('shared', [{ key: 'purged', versionId }])
+    await logIn(await store.access.users.add('writer', { policies: ['readwrite'] }), 'Buckets')
+    await user.follow('shared')
+    await user.field('Show deleted').click()
+    await user.press('Restore marked')
+    await user.sees('You see only what versioning keeps')
+    expect((await store.listPage('shared')).entries.map(({ key }) => key)).to.deep.equal(['marked'])
+    expect(await post('undo/object', { bucket: 'shared', key: 'purged' })).to.equal(409)
+    expect(await post('bucket/undo', { bucket: 'shared', period: 'off', confirm: true })).to.equal(403)
+    await until('the browser has logged both refusals', () => user.opened.trouble.length === 2)
+    ;(user.opened.trouble as string[]).length = 0
   })
 
   it('shows settings to a reader without controls, and refuses its changes', async () => {

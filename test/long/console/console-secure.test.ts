@@ -350,7 +350,7 @@ describe('real processes: the console of a secure cluster', () => {
       await page.getByRole('heading', { name: 'photos' }).waitFor()
       await upload(await local('note.txt', 'from ann'))
       await follow('note.txt')
-      await checkPage(page, 'Chunks and replicas')
+      await checkPage(page, 'Where it is stored')
       expect(String((await download('note.txt'))[1])).to.equal('from ann')
       await page.goto(`${url}#/objects/large`)
       await page.getByRole('alert').waitFor()

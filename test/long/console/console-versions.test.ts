@@ -52,7 +52,7 @@ requires(aBrowser).describe('long: versions in the console', () => {
     }
   })
 
-  it('shows a deleted folder, rewinds after a plan, and makes a folder', async () => {
+  it('shows a deleted folder, reverts after a plan, and makes a folder', async () => {
     const [bucket, { store }] = [await kit.bucket(), kit]
     await store.buckets.configure(bucket, { versioning: 'Enabled' })
     for (const key of ['gone/<b>a', 'kept/b', 'raced']) await store.put(bucket, key, 'good')
@@ -73,18 +73,18 @@ requires(aBrowser).describe('long: versions in the console', () => {
       expect(await deleted.allTextContents()).to.deep.equal(['gone/', 'raced'])
       await checkPage(page, 'Deleted')
 
-      await press(`Rewind ${bucket}`)
-      await page.getByLabel('Time', { exact: true }).fill('yesterday')
+      await press(`Revert to a time: ${bucket}`)
+      await page.getByLabel('Time', { exact: true }).fill('some day')
       await press('Show plan')
       await page.getByText('is not valid').waitFor()
       await page.getByLabel('Time', { exact: true }).fill(new Date(startedMs).toISOString())
       await press('Show plan')
       await page.getByText('Plan: 2 objects to restore').waitFor()
       await page.getByText('gone/<b>a').waitFor()
-      await checkPage(page, 'Rewind')
+      await checkPage(page, 'Revert to a time')
       expect(await keys()).to.deep.equal(['kept/b'])
       await store.put(bucket, 'raced', 'written after the plan')
-      await press('Rewind')
+      await press('Revert')
       await page.getByText('Incomplete: 1 object restored (4 B), 1 unchanged, 1 changed meanwhile').waitFor()
       await press('Close')
 
@@ -102,7 +102,7 @@ requires(aBrowser).describe('long: versions in the console', () => {
     }
   })
 
-  it('rewinds an emptied bucket without versioning, and brings back a removed one', async () => {
+  it('reverts an emptied bucket without versioning, and a removed one', async () => {
     const [bucket, { store }] = [await kit.bucket(), kit]
     await store.admin.undo.set({ bucket, periodMs: weekMs })
     await store.put(bucket, 'a', 'good')
@@ -116,7 +116,7 @@ requires(aBrowser).describe('long: versions in the console', () => {
     const apply = async (): Promise<void> => {
       await press('Show plan')
       await page.getByText('Plan: 1 object to restore').waitFor()
-      await press('Rewind')
+      await press('Revert')
       await page.getByText('Finished: 1 object restored').waitFor()
       await press('Close')
     }
@@ -124,7 +124,7 @@ requires(aBrowser).describe('long: versions in the console', () => {
       await page.goto(server.url)
       await link('Objects').click()
       await link(bucket).click()
-      await press(`Rewind ${bucket}`)
+      await press(`Revert to a time: ${bucket}`)
       await fill('Time', at)
       await apply()
       expect(await contents(store, bucket)).to.deep.equal({ a: 'good' })
@@ -133,7 +133,8 @@ requires(aBrowser).describe('long: versions in the console', () => {
       await store.buckets.delete(bucket)
       await store.buckets.create(bucket)
       await link('Objects').click()
-      await press(`Bring back ${bucket}`)
+      await page.getByRole('heading', { name: 'Removed buckets' }).waitFor()
+      await press(`Revert to a time: ${bucket}`)
       await fill('Time', at)
       await press('Show plan')
       await page.getByText('under another name with “New bucket”').waitFor()

@@ -98,8 +98,18 @@ requires(aBrowser).describe('real processes: the console in a browser', () => {
     await page.keyboard.press('Tab')
     expect(await page.evaluate(focused)).to.equal('Skip to the content')
     await page.keyboard.press('Enter')
-    const tools = ['buckets', '', 'Search', 'Settings', 'Rewind', 'New folder', 'Upload folder', 'Upload files']
-    for (const name of [...tools, '', 'Name ↑', 'Size', 'Modified (UTC)', '', '<img src=x onerror=alert(1)>/']) {
+    const tools = ['buckets', '', 'Search', 'Settings', 'Undo', 'Revert to a time', 'New folder']
+    const uploads = ['Upload folder', 'Upload files']
+    for (const name of [
+      ...tools,
+      ...uploads,
+      '',
+      'Name ↑',
+      'Size',
+      'Modified (UTC)',
+      '',
+      '<img src=x onerror=alert(1)>/',
+    ]) {
       await page.keyboard.press('Tab')
       expect(await page.evaluate(focused)).to.equal(name)
     }

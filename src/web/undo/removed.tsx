@@ -1,13 +1,14 @@
-/** The removed buckets that undo can bring back. */
+/** The removed buckets that undo can restore. */
 
 import type { VNode } from 'preact'
 import { showBytes, showTime } from '../../cli/format.ts'
 import type { RemovedBuckets } from '../../console/objects/protocol.ts'
 import { useQuery } from '../api.ts'
 import { ErrorNote, Panel, showCount, Table } from '../labels.tsx'
-import { BringBack } from './rewind.tsx'
+import { UndoChanges } from './restore.tsx'
+import { RevertRemoved } from './revert.tsx'
 
-const head = ['Name', 'Kept versions#', 'Bytes#', 'Created (UTC)', 'Removed (UTC)', 'Actions!']
+const head = ['Name', 'Kept versions#', 'Size#', 'Created (UTC)', 'Removed (UTC)', 'Actions!']
 
 export function Removed({ version, reload }: { readonly version: number; readonly reload: () => void }): VNode | null {
   const { value, error } = useQuery<RemovedBuckets>('/api/buckets/removed', version)
@@ -21,7 +22,10 @@ export function Removed({ version, reload }: { readonly version: number; readonl
       showBytes(bytes),
       showTime(createdMs),
       showTime(removedMs),
-      <BringBack key={number} bucket={name} onClose={reload} />,
+      <div key={number} class="actions">
+        <UndoChanges label="Restore" place={{ bucket: name, prefix: '', removed: String(number) }} onClose={reload} />
+        <RevertRemoved bucket={name} onClose={reload} />
+      </div>,
     ],
   }))
   return (

@@ -102,8 +102,8 @@ describe('test/COVERAGE.md: the map of the scenarios', () => {
   })
 
   it('has tests for each rule of undo', () => {
-    const rules = sectionOf('The undo rules', 11).match(/^\| undo rule \d+ (?=.*`test\/)/gm)
-    expect(rules).to.deep.equal(Array.from({ length: 11 }, (_, i) => `| undo rule ${i + 1} `))
+    const rules = sectionOf('The undo rules', 12).match(/^\| undo rule \d+ (?=.*`test\/)/gm)
+    expect(rules).to.deep.equal(Array.from({ length: 12 }, (_, i) => `| undo rule ${i + 1} `))
   })
 
   it('names only tests that exist', () => {

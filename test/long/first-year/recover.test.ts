@@ -1,6 +1,5 @@
 /** Runs every block of docs/operating/recover.md on three default servers, after the loss that it answers. The tests run in order. */
 
-import { setTimeout as delay } from 'node:timers/promises'
 import { expect } from 'chai'
 import { filled, Guide, printedKey } from '../../support/guides/guide.ts'
 import type { Host } from '../../support/guides/host.ts'
@@ -114,14 +113,14 @@ needsDrives().describe('long: the page on recovery', () => {
 
   it('takes back a wrong delete with undo, and with the archive', async () => {
     await team.run('holdfast archive run --wait')
-    const at = { '2h': new Date().toISOString() }
-    await delay(1000)
     await team.run('holdfast rm -r photos --yes')
-    const revert = next('revert', at)
-    const plan = (await team.first.attempt(`${revert.trim()} 2>&1`)).stdout
+    const undo = next('undo photos')
+    const list = await team.first.run(undo)
+    const plan = (await team.first.attempt(`sudo ${/add its id: (.*)/.exec(list)?.[1] ?? expect.fail(list)} 2>&1`))
+      .stdout
     await team.run(/to do it: (.*)/.exec(plan)?.[1] ?? expect.fail(plan))
     await team.verify()
-    expect(await team.first.run(revert)).not.to.match(/^restore/m)
+    expect(await team.first.run(undo)).to.match(/ deleted .* undone$/m)
 
     await team.first.run(next('archive get', { POINT: 'latest' }))
     expect(await team.run('holdfast get photos-back/film - | sha256sum')).to.include(photos.current.get('film'))

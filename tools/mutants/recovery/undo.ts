@@ -9,6 +9,8 @@ const kept: Finder = { by: 'test', file: 'test/meta/control/space/kept.slow.test
 const marks: Finder = { by: 'test', file: 'test/core/meta/kept.test.js' }
 const rewind: Finder = { by: 'test', file: 'test/sdk/rewind/undo.test.js' }
 const command: Finder = { by: 'test', file: 'test/cli/undo/erase.test.js' }
+const undoCommand: Finder = { by: 'test', file: 'test/cli/undo/undo.test.js' }
+const bursts: Finder = { by: 'test', file: 'test/sdk/undo/bursts.test.js' }
 const loss: Finder = { by: 'test', file: 'test/cli/undo/loss.test.js' }
 const records: Finder = { by: 'test', file: 'test/meta/control/undo-records.slow.test.js' }
 const wipe: Finder = { by: 'test', file: 'test/storage/engine/wipe/wipe.test.js' }
@@ -126,5 +128,21 @@ export const undo: readonly Mutant[] = [
   mutant('undo rule 11: a wipe begins before the delete', 'meta/control/wipes/wipes.js', wipes, [
     '|| this.#isErasedInTrash',
     '',
+  ]),
+  mutant('undo rule 12: a burst includes steady changes', 'sdk/undo/bursts.js', bursts, [
+    '!burst.except.some(',
+    '![].some(',
+  ]),
+  mutant('undo rule 12: newer content is replaced', 'sdk/undo/restore.js', undoCommand, [
+    '!scope.exact && hasChanged(choice)',
+    'false',
+  ]),
+  mutant('undo rule 12: a repeated undo redoes the mistake', 'sdk/undo/changes.js', undoCommand, [
+    "isRestore ? 'restore'",
+    "false ? 'restore'",
+  ]),
+  mutant('undo rule 12: the forgotten start of a burst is not counted', 'sdk/undo/restore.js', loss, [
+    'keptOf === undefined || exact',
+    'true',
   ]),
 ]

@@ -8,7 +8,16 @@ import { quote } from '../../model/names.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import { archivePeer } from '../../model/replication/pairing.ts'
 import { findArchive } from '../../replication/archive/admin/operator.ts'
-import { type CommonOptions, type Run, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
+import {
+  type CommonOptions,
+  environmentOf,
+  type Run,
+  runWithStore,
+  type Surroundings,
+  warn,
+  withCommon,
+} from '../context.ts'
+import { isPointTime, readPointTime, tellReading } from '../data/rewind/given-time.ts'
 import { examples, plural, showBytes, showName, showTime } from '../format.ts'
 import type { Progress } from '../progress.ts'
 
@@ -37,6 +46,16 @@ async function isOutdated({ store, limits }: Run, job: Job, spec: string): Promi
   const target: Promise<unknown> =
     found?.kind === 'volume' ? store.volumes.info(job.name, limits) : store.buckets.get(job.name, limits)
   return (await target.catch(ignoring('NOT_FOUND'))) === undefined
+}
+
+/** The archiver gets an exact time, because it has neither the user's zone nor the moment of the command. */
+async function exactPoint({ store, limits, surroundings, json }: Run, point: string, into: string): Promise<string> {
+  if (!isPointTime(point)) return point
+  const cluster = await store.admin.undo.get(into, limits).catch(ignoring('PERMISSION_DENIED', 'INVALID_ARGUMENT'))
+  const time = readPointTime(point, cluster?.timeMs ?? Date.now(), environmentOf(surroundings))
+  const repeat = time.isRelative ? `; to repeat this command, give ${time.point}` : ''
+  tellReading(surroundings, { ...time, reading: time.reading + repeat }, json)
+  return time.point
 }
 
 /** Repeating the command joins its job. */
@@ -131,7 +150,7 @@ export async function cancel(run: Run, into: string): Promise<void> {
 export function addGetCommand(group: Command, surroundings: Surroundings): void {
   withCommon(group.command('get'))
     .description('bring a bucket, a prefix or a volume of a point back under a new name')
-    .argument('[point]', 'an id that "archive ls" shows, a time in ISO 8601, or "latest"')
+    .argument('[point]', 'an id that "archive ls" shows, a time or an age as for --at, or "latest"')
     .argument('[source]', 'BUCKET, BUCKET/PREFIX, VOLUME or VOLUME@SNAPSHOT')
     .option('--into <new>', 'the bucket or volume to create')
     .option('--volume', 'take the volume if a bucket has the same name')
@@ -156,7 +175,7 @@ export function addGetCommand(group: Command, surroundings: Surroundings): void 
       const spec = { point, source, isVolume: flags.volume === true }
       return runWithStore(surroundings, flags, async (run) => {
         const archive = await findArchive({ store: run.store, name, signal: run.limits.signal })
-        await get(run, into, { archive: archive.name, ...spec })
+        await get(run, into, { archive: archive.name, ...spec, point: await exactPoint(run, point, into) })
       })
     })
 }

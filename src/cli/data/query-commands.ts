@@ -3,10 +3,14 @@
  */
 
 import type { Command } from 'commander'
+import { parseDuration } from '../../config/units.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { ObjectEntry } from '../../sdk/api/types.ts'
+import { parseWrittenTime } from '../../sdk/rewind/time-syntax.ts'
+import { readTime } from '../../sdk/rewind/time.ts'
 import {
   type CommonOptions,
+  environmentOf,
   parseTime,
   type Run,
   suggestBelow,
@@ -20,6 +24,7 @@ import { parseSize } from '../settings/cluster.ts'
 import { checkedRange } from '../ranges.ts'
 import { bucketUsage, type Usage, usageBelow } from './du/measure.ts'
 import { isEmpty, showUsage } from './du/text.ts'
+import { ownZone, tellReading } from './rewind/given-time.ts'
 import { type Found, objectsAt } from './objects-at.ts'
 import { nothingBelow } from './transfer/entries.ts'
 import { compileGlob, Filter, type FilterFlags, withFilter } from './filter.ts'
@@ -75,8 +80,18 @@ interface FindFlags extends CommonOptions, FilterFlags {
 }
 
 /** Throws USAGE. */
-function conditionsOf({ name, larger, smaller, olderThan, newerThan }: FindFlags): (found: Found) => boolean {
-  const timeAgo = (age: string, option: string): number => Date.now() - parseTime(age, option, Number.MAX_SAFE_INTEGER)
+function conditionsOf(
+  { surroundings, json }: Run,
+  { name, larger, smaller, olderThan, newerThan }: FindFlags,
+): (found: Found) => boolean {
+  const timeAgo = (text: string, option: string): number => {
+    // An age may reach before 1970 here, and leaves nothing to assume.
+    if (parseDuration(text) !== undefined || parseWrittenTime(text) === undefined)
+      return Date.now() - parseTime(text, option, Number.MAX_SAFE_INTEGER)
+    const time = readTime(text, Date.now(), { timeZone: ownZone(environmentOf(surroundings)) })
+    tellReading(surroundings, time, json)
+    return time.atMs
+  }
   const pattern = name === undefined ? undefined : compileGlob(name, '--name', false)
   const above = larger === undefined ? -1 : parseSize(larger, '--larger')
   const below = smaller === undefined ? Infinity : parseSize(smaller, '--smaller')
@@ -87,7 +102,7 @@ function conditionsOf({ name, larger, smaller, olderThan, newerThan }: FindFlags
 }
 
 async function find(run: Run, place: RemotePlace, flags: FindFlags): Promise<void> {
-  const [matches, filter] = [conditionsOf(flags), new Filter(flags)]
+  const [matches, filter] = [conditionsOf(run, flags), new Filter(flags)]
   async function* found(): AsyncGenerator<ObjectEntry, void, void> {
     for await (const one of objectsAt(run, place, filter)) if (matches(one)) yield one.object
   }
@@ -141,8 +156,8 @@ export function addQueryCommands(program: Command, surroundings: Surroundings): 
     .option('--name <glob>', 'the last part of the name matches this pattern')
     .option('--larger <size>', 'larger than this, for example 10MiB')
     .option('--smaller <size>', 'smaller than this')
-    .option('--older-than <time>', 'stored longer ago than this, for example 12h or 30d')
-    .option('--newer-than <time>', 'stored more recently than this')
+    .option('--older-than <time>', 'stored before this time or age, for example 14:00 or 30d')
+    .option('--newer-than <time>', 'stored after this time or age')
     .addHelpText('after', examples("holdfast find photos --name '*.jpg' --larger 10MiB --older-than 30d"))
     .action((target: string, flags: FindFlags) => {
       const place = remotePlace(target)

@@ -1,6 +1,6 @@
 /** How far undo reaches, in words. */
 
-import type { UndoLimit } from '../../model/objects/undo.ts'
+import { type UndoLimit, usableReachMs } from '../../model/objects/undo.ts'
 import type { BucketUndo, UndoList, UndoReach, UndoStatus } from '../../sdk/undo/types.ts'
 import { showSpan } from '../archive/facts.ts'
 import { plural, showBytes, showTime, table } from '../format.ts'
@@ -27,15 +27,17 @@ export function showUndoStatus(undo: UndoStatus): string {
   const reach =
     horizonMs === 0
       ? `${showPeriod(defaultPeriodMs)} for new buckets`
-      : `back to ${showTime(horizonMs)} UTC, ${limitWords[limitedBy]}; keeps ${showVersions(undo)}`
+      : `back to ${showTime(usableReachMs(undo))} UTC, ${limitWords[limitedBy]}; keeps ${showVersions(undo)}`
   return bucketsOff === 0 ? reach : `${reach}; off in ${plural(bucketsOff, 'bucket')}`
 }
 
 export function showReach({ periodMs, horizonMs, createdMs, limitedBy }: BucketUndo): string {
   if (periodMs === 0) return '-'
-  return horizonMs <= createdMs
-    ? `${showTime(createdMs)}, its creation`
-    : `${showTime(horizonMs)}, ${limitWords[limitedBy]}`
+  const reachMs = usableReachMs({ horizonMs, limitedBy })
+  const creationMs = usableReachMs({ horizonMs: createdMs, limitedBy: 'start' })
+  return reachMs <= creationMs && horizonMs <= createdMs
+    ? `${showTime(creationMs)}, its creation`
+    : `${showTime(reachMs)}, ${limitWords[limitedBy]}`
 }
 
 export function showUndoList({ buckets, defaultPeriodMs }: UndoList): string {

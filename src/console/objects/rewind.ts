@@ -12,7 +12,11 @@ const stepMax = 200
 
 export function beginRewind(store: Store, input: Input, limits: CallLimits): Promise<RewindStart> {
   const options = { prefix: input.optional('prefix'), at: input.text('at'), into: input.optional('into') || undefined }
-  return store.rewind.begin(input.userBucket(), { ...limits, ...options })
+  return store.rewind.begin(input.userBucket(), {
+    ...limits,
+    ...options,
+    timeZone: input.optional('timeZone') || undefined,
+  })
 }
 
 /** It only plans, unless `apply` is set. */
@@ -29,6 +33,7 @@ export async function rewindStep(store: Store, input: Input, limits: CallLimits)
       skipAfter: required('skipAfter'),
       keptOf: input.integer('keptOf') || undefined,
       horizonMs: input.integer('horizonMs'),
+      createdMs: input.integer('createdMs') || undefined,
       into: input.optional('into') || undefined,
     },
     {

@@ -3,6 +3,7 @@
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { environmentOf, ExitWith, type Surroundings, warn } from '../../cli/context.ts'
+import { isPointTime, ownZone, tellReading } from '../../cli/data/rewind/given-time.ts'
 import { plural, showName } from '../../cli/format.ts'
 import { WorkReporter } from '../../cli/tasks/work.ts'
 import { lacksNothing } from '../../export/coverage.ts'
@@ -12,7 +13,7 @@ import { noTarget } from '../../export/run/target.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { ownNames } from '../../model/rescue/export-names.ts'
-import { resolveTime } from '../../sdk/rewind/time.ts'
+import { exactDate, readTime } from '../../sdk/rewind/time.ts'
 import type { ExportFlags } from './flags.ts'
 import { exportEnv, scratchStores } from './drivers.ts'
 import { checkHoldsNoSource, makeScratch, outsideOf } from './places.ts'
@@ -37,14 +38,21 @@ function isWanted({ bucket, key }: Name, wanted: readonly string[], { ranges, le
 async function exportAll(wanted: readonly string[], flags: ExportFlags, session: Session): Promise<Result> {
   const { surroundings, reporter, signal, defer } = session
   const source = await checkSource(flags, environmentOf(surroundings))
-  const askedMs = flags.at === undefined ? undefined : resolveTime(flags.at, Date.now())
+  const at = flags.point !== undefined && isPointTime(flags.point) ? flags.point : flags.at
+  const timeOptions = { timeZone: ownZone(environmentOf(surroundings)), isUpperBound: flags.from !== undefined }
+  const asked = at === undefined ? undefined : readTime(at, Date.now(), timeOptions)
   const root = flags.into === undefined ? undefined : await outsideOf(source.paths, '--into', flags.into)
   if (root !== undefined) await checkHoldsNoSource(root, source.paths)
   const earlier = root === undefined ? undefined : await readMarker(root)
   const scratch = await makeScratch(await outsideOf(source.paths, '--scratch', flags.scratch ?? tmpdir()))
   defer(() => rm(scratch, { recursive: true, force: true }))
 
-  const atMs = (earlier?.at === flags.at ? earlier?.atMs : undefined) ?? askedMs
+  const atMs = (earlier?.at === at ? earlier?.atMs : undefined) ?? asked?.atMs
+  if (asked !== undefined && atMs !== undefined) {
+    const reading =
+      atMs === asked.atMs ? asked : { reading: `the first run read ${quote(at ?? '')} as ${exactDate(atMs)}` }
+    tellReading(surroundings, reading, flags.json === true)
+  }
   const env = await exportEnv(signal, reporter.count)
   const metadata = await source.open({ env, signal, stores: scratchStores(scratch), wanted, atMs, defer })
   const { origin, ranges } = metadata

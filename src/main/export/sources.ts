@@ -123,7 +123,7 @@ function checkArchive(from: string, { flags, masterKeys }: Given, environment: E
       const archiveEnv = { ...nodeEnv, crypto: env.crypto, compressor: zlibCompressor }
       const archive = openArchive(archiveEnv, { files: openFiles(access, signal), masterKeys })
       const list = await archive.points()
-      const point = choosePoint(list, flags.point ?? atMs)
+      const point = choosePoint(list, atMs ?? flags.point)
       const { clusterId, incarnation, index, timeMs, excluded } = point.image
       const ranges = await rangesOf(archive.table(point.records), wanted)
       const leftOut = ranges.map(({ bucket }) => bucket.name).filter((name) => excluded.includes(name))
@@ -135,7 +135,7 @@ function checkArchive(from: string, { flags, masterKeys }: Given, environment: E
       }
       const scratch = await stores.open('records')
       defer(() => scratch.close())
-      const gaps = gapsOfPoint(point, passedPoints(list, point, flags.point ?? atMs), leftOut)
+      const gaps = gapsOfPoint(point, passedPoints(list, point, atMs ?? flags.point), leftOut)
       return {
         origin: { clusterId, incarnation, index, timeMs, point: point.id },
         ranges: ranges.filter(({ bucket }) => !leftOut.includes(bucket.name)),

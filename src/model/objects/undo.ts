@@ -13,6 +13,20 @@ export const undoPeriods = { minMs: hourMs, defaultMs: 7 * 24 * hourMs, maxMs: 9
 export const undoLimits = ['start', 'period', 'space', 'metadata', 'erase'] as const
 export type UndoLimit = (typeof undoLimits)[number]
 
+/** The end of the period moves on while the user reads and pastes it. */
+const periodMarginMs = 600_000
+
+/** A time for `--at`. It is rounded up, because a plan for an earlier time may be incomplete. */
+export function usableReachMs({
+  horizonMs,
+  limitedBy,
+}: {
+  readonly horizonMs: number
+  readonly limitedBy: string
+}): number {
+  return Math.ceil((horizonMs + (limitedBy === 'period' ? periodMarginMs : 0)) / 1000) * 1000
+}
+
 /** 0 turns undo off. */
 export function checkUndoPeriod(periodMs: number): void {
   if (periodMs === 0) return

@@ -28,6 +28,13 @@ export interface KeyHistory {
   readonly unknown: string | undefined
   /** With `checksChunks`: `past` is a kept version that lacks a chunk. */
   readonly isUnreadable: boolean
+  /** It had no object at the time and has none now, but had one in between. */
+  readonly isLeftOut?: boolean
+}
+
+interface HistoryOptions extends PageOptions {
+  readonly checksChunks?: boolean | undefined
+  readonly deleteNewer?: boolean | undefined
 }
 
 interface Histories {
@@ -82,19 +89,23 @@ class KeyScan {
     if (this.#found?.past === version) this.#isUnreadable = isUnreadable
   }
 
-  history(horizonMs: number): KeyHistory {
+  history(horizonMs: number, deleteNewer: boolean): KeyHistory {
     const latest = this.#latest
     // A version that becomes the latest again gets a new native version.
     const changedIndex = latest?.version ?? this.#removedIndex
-    const unknown = this.#found === undefined ? this.#gap(horizonMs) : this.#found.unknown
-    return { key: this.key, latest, changedIndex, past: this.#found?.past, unknown, isUnreadable: this.#isUnreadable }
+    const unknown = this.#found === undefined ? this.#gap(horizonMs, deleteNewer) : this.#found.unknown
+    const past = this.#found?.past
+    const isLeftOut = this.#hasLater && (past ?? unknown) === undefined && (latest?.isDeleteMarker ?? true)
+    return { key: this.key, latest, changedIndex, past, unknown, isUnreadable: this.#isUnreadable, isLeftOut }
   }
 
   /** Why a key without a version of that time may have had one. */
-  #gap(horizonMs: number): string | undefined {
-    const { atMs, keptOf } = this.#point
+  #gap(horizonMs: number, deleteNewer: boolean): string | undefined {
+    const { atMs, keptOf, createdMs } = this.#point
     if (!(this.#latest === undefined ? this.#hasLater : this.#hasLaterNull)) return undefined
     if (!keptOf) return 'it was written later without versioning, which may have replaced its version of that time'
+    // Nothing existed before the bucket. But a time that undo does not reach is a guess, which must not empty it.
+    if (createdMs !== undefined && !(deleteNewer && this.#latest !== undefined)) return undefined
     return atMs < horizonMs ? 'it was written later, and undo does not reach back to that time' : undefined
   }
 }
@@ -103,7 +114,7 @@ class KeyScan {
 export async function readHistories(
   meta: MetaCaller,
   point: RewindPoint,
-  { after, limit, delimiter, checksChunks = false }: PageOptions & { readonly checksChunks?: boolean | undefined },
+  { after, limit, delimiter, checksChunks = false, deleteNewer = false }: HistoryOptions,
   call: Call,
 ): Promise<Histories> {
   const { bucket, prefix, atMs, exact = false, keptOf: withKeptOf = 0 } = point
@@ -134,7 +145,7 @@ export async function readHistories(
       if (entry.key === last.key) last.add(entry, page.timeMs, page.unreadable.includes(position))
   }
   const { horizonMs } = page
-  const keys = scans.map((scan) => scan.history(horizonMs))
+  const keys = scans.map((scan) => scan.history(horizonMs, deleteNewer))
   const isFound = exact && keys[0]?.past !== undefined
   return { keys, next, horizonMs, loss: isFound ? undefined : lossIn(page, atMs) }
 }

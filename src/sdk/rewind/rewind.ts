@@ -18,7 +18,7 @@ import { rewindPage } from './page.ts'
 import { checkVersioning, type Settings, warningsOf } from './settings.ts'
 import { findSource, horizonWarning } from './source.ts'
 import { hasTarget, inTarget } from './target.ts'
-import { resolveTime } from './time.ts'
+import { readTime } from './time.ts'
 import type {
   PastEntry,
   Rewind,
@@ -55,6 +55,7 @@ function checkPoint(point: RewindPoint): void {
   checkWholeNumber(point.atMs ?? Number.NaN, 'atMs')
   checkWholeNumber(point.skipAfter ?? Number.NaN, 'skipAfter')
   checkWholeNumber(point.keptOf ?? 0, 'keptOf')
+  checkWholeNumber(point.createdMs ?? 0, 'createdMs')
   if (point.into !== undefined) checkInto(point.into)
 }
 
@@ -99,20 +100,24 @@ export class Rewinder implements Rewind {
   begin(bucket: string, options: RewindOptions): Promise<RewindStart> {
     const { meta } = this.#deps
     return this.#within(options, async (signal) => {
-      const { at, prefix = '', readOnly = false, into } = options
+      const { at, timeZone, prefix = '', readOnly = false, into } = options
       checkBucket(bucket)
+      if (timeZone !== undefined) checkText(timeZone, 'timeZone')
       if (into !== undefined) checkInto(into)
       const first = pageRequest(bucket, { prefix, limit: 1 })
-      const { kept, lack, ...source } = await findSource(this.#deps, bucket, at, { signal })
-      const request = { ...first, withKeptOf: kept?.number ?? 0, lossQuery: { atMs: source.atMs ?? 0 } }
+      const { kept, lack, ...source } = await findSource(this.#deps, bucket, options, { signal })
+      const request = { ...first, withKeptOf: kept?.number ?? 0, lossQuery: { atMs: source.time?.atMs ?? 0 } }
       const read = (): Promise<holdfast.v1.ListVersionsReply> => meta.call('listVersions', request, { signal })
       const page = await read().catch(explainMissing(bucket, lack))
       const { timeMs: startedMs, index: skipAfter, horizonMs } = page
-      const atMs = source.atMs ?? resolveTime(at, startedMs)
-      const warnings = [...source.warnings, ...(atMs < horizonMs ? [horizonWarning(horizonMs)] : [])]
+      const { atMs, reading, doubt } = source.time ?? readTime(at, startedMs, { timeZone })
+      // A date in the future does not tell when the bucket was created.
+      const createdMs = kept && atMs < kept.createdMs && kept.createdMs <= startedMs ? kept.createdMs : undefined
+      const isOutOfReach = (createdMs ?? atMs) < horizonMs
+      const warnings = [...source.warnings, ...(isOutOfReach ? [horizonWarning(horizonMs, kept?.limitedBy)] : [])]
       const loss = lossIn(page, atMs)
-      const undo = kept && { keptOf: kept.number, horizonMs, ...(loss && { loss }) }
-      const start = { bucket, prefix, atMs, startedMs, skipAfter, ...undo, warnings }
+      const undo = kept && { keptOf: kept.number, horizonMs, ...(createdMs && { createdMs }), ...(loss && { loss }) }
+      const start = { bucket, prefix, atMs, startedMs, skipAfter, ...undo, reading, ...(doubt && { doubt }), warnings }
       if (kept?.removedMs) return this.#beginRemoved({ ...start, into: into ?? bucket }, readOnly, signal)
       if (into !== undefined) {
         const problem = `--into is for a removed bucket, but that time gives the present bucket ${bucket}`
@@ -177,7 +182,8 @@ export class Rewinder implements Rewind {
     return this.#within(options, async (signal) => {
       checkPoint(point)
       const { after, limit, dryRun, deleteNewer } = options
-      const page = await readHistories(meta, point, { after, limit, checksChunks: dryRun === true }, { signal })
+      const wanted = { after, limit, checksChunks: dryRun === true, deleteNewer }
+      const page = await readHistories(meta, point, wanted, { signal })
       const context = { meta, store: this.#store(), point, signal, dryRun, deleteNewer }
       const keys =
         point.into === undefined
@@ -191,7 +197,9 @@ export class Rewinder implements Rewind {
       const { next, loss } = page
       const isComplete = loss === undefined && !outcomes.some(({ action }) => leftBehind.includes(action))
       const same = keys.length - outcomes.length
-      return { outcomes, same, next, isComplete, ...(warning && { warning }), ...(loss && { loss }) }
+      const leftOut = page.keys.filter(({ isLeftOut }) => isLeftOut).map(({ key }) => key)
+      const notes = { ...(leftOut.length > 0 && { leftOut }), ...(warning && { warning }), ...(loss && { loss }) }
+      return { outcomes, same, next, isComplete, ...notes }
     })
   }
 

@@ -1,18 +1,18 @@
 /** Finds what undo keeps for a rewind. The time chooses among the buckets that have had one name. */
 
-import { formatDate } from '../../core/auth/dates.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import { undoVersion } from '../../model/objects/undo.ts'
+import { undoVersion, usableReachMs } from '../../model/objects/undo.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { Call, ClusterVersion } from '../meta/cluster-version.ts'
-import { resolveTime } from './time.ts'
+import { exactDate, readTime, type TimeReading } from './time.ts'
+import type { RewindOptions } from './types.ts'
 
 type BucketUndo = holdfast.v1.BucketUndo
 
 export interface Source {
   /** Set if the time had to be resolved. */
-  readonly atMs?: number
+  readonly time?: TimeReading
   readonly kept?: BucketUndo
   /** Why there is no `kept`, and what helps. */
   readonly lack?: string
@@ -21,45 +21,42 @@ export interface Source {
 
 const lifetimesMax = 3
 
-/** With milliseconds, so that the time can be given back. */
-function showTime(timeMs: number): string {
-  return formatDate(timeMs).replace('Z', `.${String(timeMs % 1000).padStart(3, '0')}Z`)
-}
-
 function showLifetimes(removed: readonly BucketUndo[]): string {
   return removed
     .slice(-lifetimesMax)
-    .map(({ createdMs, removedMs }) => `from ${showTime(createdMs)} to ${showTime(removedMs)}`)
+    .map(({ createdMs, removedMs }) => `from ${exactDate(createdMs)} to ${exactDate(removedMs)}`)
     .join(' and ')
 }
 
-export function horizonWarning(horizonMs: number): string {
-  return `undo reaches back only to ${showTime(horizonMs)}, so the result may be incomplete: versions that were removed before then are missing`
+export function horizonWarning(horizonMs: number, limitedBy = ''): string {
+  const reachMs = limitedBy === 'period' ? usableReachMs({ horizonMs, limitedBy }) : horizonMs
+  return `undo reaches back only to ${exactDate(reachMs)}, so the result may be incomplete: versions that were removed before then are missing`
 }
 
-function choose(name: string, buckets: readonly BucketUndo[], atMs: number): Source {
+function choose(name: string, buckets: readonly BucketUndo[], time: TimeReading): Source {
+  const { atMs } = time
   if (buckets.length === 0) return { lack: 'undo keeps nothing of a bucket with this name', warnings: [] }
   const later = buckets.filter(({ removedMs }) => removedMs > atMs)
   const kept = later.find(({ createdMs }) => createdMs <= atMs) ?? buckets.find(({ removedMs }) => removedMs === 0)
   if (kept === undefined) {
-    const advice = `it existed ${showLifetimes(buckets)}, so choose a time in between, before its objects were deleted`
-    throw new StoreError('NOT_FOUND', `bucket ${name} did not exist at ${showTime(atMs)}: ${advice}`)
+    const advice = `it existed ${showLifetimes(buckets)}, so choose a time in between, before its objects were deleted, or run "holdfast undo ${name}"`
+    throw new StoreError('NOT_FOUND', `bucket ${name} did not exist at ${exactDate(atMs)}: ${advice}`)
   }
-  if (kept.removedMs !== 0) return { atMs, kept, warnings: [] }
+  if (kept.removedMs !== 0) return { time, kept, warnings: [] }
   const removed = buckets.filter(({ removedMs }) => removedMs !== 0)
   const warnings: string[] = []
   if (removed.length > 0) {
     warnings.push(`another bucket ${name} existed ${showLifetimes(removed)}: such a time and --into bring it back`)
   }
   if (kept.periodMs === 0) return { lack: `undo is off: "holdfast bucket undo ${name} 7d" turns it on`, warnings }
-  if (atMs < kept.createdMs) warnings.unshift(`bucket ${name} was created later, at ${showTime(kept.createdMs)}`)
-  return { atMs, kept, warnings }
+  if (atMs < kept.createdMs) warnings.unshift(`bucket ${name} was created later, at ${exactDate(kept.createdMs)}`)
+  return { time, kept, warnings }
 }
 
 export async function findSource(
   { meta, version }: { readonly meta: MetaCaller; readonly version: ClusterVersion },
   bucket: string,
-  at: string | number,
+  { at, timeZone }: RewindOptions,
   call: Call,
 ): Promise<Source> {
   if (!(await version.reaches(undoVersion, call))) {
@@ -67,7 +64,7 @@ export async function findSource(
   }
   try {
     const { buckets, timeMs } = await meta.call('getUndo', { bucket }, call)
-    return choose(bucket, buckets, resolveTime(at, timeMs))
+    return choose(bucket, buckets, readTime(at, timeMs, { timeZone }))
   } catch (error) {
     if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
     return { lack: 'undo may keep deleted objects, but needs holdfast:Undo: ask an administrator', warnings: [] }

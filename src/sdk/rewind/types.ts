@@ -8,8 +8,10 @@ import type { ObjectEntry } from '../api/put-types.ts'
 export type { UndoLoss }
 
 export interface RewindOptions extends CallLimits {
-  /** ISO 8601 with a zone, an age such as `2h` by cluster time, or milliseconds since 1970. */
+  /** A date and time, a time of day, an age such as `2h` by cluster time, or milliseconds since 1970. */
   readonly at: string | number
+  /** The zone of a time of day such as `14:00`, as in `Europe/Berlin`. Default: UTC, whatever the zone of this machine. */
+  readonly timeZone?: string | undefined
   readonly prefix?: string | undefined
   /** The point is only listed, so suspended versioning is allowed. */
   readonly readOnly?: boolean | undefined
@@ -30,6 +32,8 @@ export interface RewindPoint {
   readonly keptOf?: number | undefined
   /** With `keptOf`: how far undo reached at `begin`. The state of an earlier time may be incomplete. */
   readonly horizonMs?: number | undefined
+  /** Set if the bucket was created after `atMs`. */
+  readonly createdMs?: number | undefined
   /** Set if the bucket was removed: the new bucket for its objects. The first step that restores one creates it. */
   readonly into?: string | undefined
 }
@@ -37,6 +41,10 @@ export interface RewindPoint {
 export interface RewindStart extends RewindPoint {
   /** Cluster time. A rewind to it, with `deleteNewer`, undoes the steps that follow. */
   readonly startedMs: number
+  /** A sentence that says how `at` was read. */
+  readonly reading?: string | undefined
+  /** Set if `at` may well mean another time, such as a time of day that has not come yet today. `reading` includes it. */
+  readonly doubt?: string | undefined
   /** Where the history may be incomplete, and what the bucket's settings do to restored objects. */
   readonly warnings: readonly string[]
   /** Set if undo has given up objects of that time below the prefix, or may have. */
@@ -73,6 +81,8 @@ export interface RewindStep {
   readonly outcomes: readonly RewindOutcome[]
   /** Keys that are as they were. They have no outcome. */
   readonly same: number
+  /** Keys that were written and deleted after the time. They have no outcome, and a later time or undo brings them back. */
+  readonly leftOut?: readonly string[] | undefined
   /** Undefined after the last step. */
   readonly next?: string | undefined
   /** Set if undo has given up that time since `begin`, so that keys may be missing. */

@@ -2,6 +2,8 @@
 
 import { readdir, readFile } from 'node:fs/promises'
 import { expect } from 'chai'
+import { isPointTime, joinTimes, readPointTime } from '../../../src/cli/data/rewind/given-time.ts'
+import { showTime } from '../../../src/cli/format.ts'
 import { contents, mark, weekMs } from '../../sdk/rewind/kit.ts'
 import { runScript, type Terminal } from '../lost-replies/terminal.ts'
 
@@ -132,6 +134,87 @@ describe('--at', () => {
       expect([await contents(admin, 'old'), await contents(admin, 'photos')]).to.deep.equal([good, {}])
     }),
   )
+
+  it(
+    'names what was written and deleted after the time, also in a bucket that is younger',
+    onCluster(async (t) => {
+      const { admin } = t.near
+      await admin.admin.undo.set({ periodMs: weekMs })
+      await admin.buckets.create('fresh')
+      await admin.put('fresh', 'stays', 'good')
+      const at = `--at ${await mark(admin, 'fresh')}`
+      for (const key of ['d/a', 'd/b']) await admin.put('fresh', key, 'good')
+      await admin.remove('fresh', [{ key: 'd/a' }, { key: 'd/b' }])
+      const says = /gone +d\/a\ngone +d\/b\n.* 2 written and deleted since.*\n.*: holdfast undo fresh/
+      await t.show(`revert fresh ${at}`, { says })
+      await t.show(`revert fresh/d ${at}`, { code: 3, says })
+      const plan = await t.show('revert fresh --at 2h', { code: 4, says: /did not exist at that time/ })
+      expect(plan)
+        .to.match(says)
+        .and.not.match(/skipped|--delete-newer/)
+      const result: unknown = JSON.parse(await t.show(`revert fresh ${at} --json`))
+      expect(result).to.deep.nested.include({ keys: [], leftOut: ['d/a', 'd/b'], 'totals.leftOut': 2 })
+      await t.show('revert fresh --at 2h --delete-newer --yes', { code: 4 })
+      expect(await contents(admin, 'fresh')).to.deep.equal({ stays: 'good' })
+    }),
+  )
+
+  it(
+    'takes the printed reach without quotes, says how it read it, and has a complete plan',
+    onCluster(async (t) => {
+      const { admin } = t.near
+      await admin.put('photos', 'a', 'good')
+      await t.near.sleep(1300)
+      await t.show('defaults set --undo 7d')
+      await t.near.sleep(1000)
+      await admin.delete('photos', 'a')
+      const reaches = [
+        /back to (\S+ \S+ UTC,)/.exec(await t.show('status'))?.[1],
+        /(\S+ \S+), when it began/.exec(await t.show('bucket undo photos'))?.[1],
+      ]
+      for (const reach of reaches) {
+        await t.show(`revert photos --at ${reach} --dry-run`, {
+          says: /1 object to restore[^]*read ".*" as .* UTC.* s ago/,
+        })
+        await t.show(`ls --at ${reach} photos`, { says: / a\nholdfast: read [^\n]*\n$/ })
+      }
+    }),
+  )
+
+  it(
+    'only plans for a time of day that has not come yet',
+    onCluster(async (t) => {
+      await damage(t)
+      const soon = `${showTime((await mark(t.near.admin, 'photos')) + 3_600_000).slice(11, 16)} UTC`
+      await t.show(`revert photos --at ${soon} --delete-newer --dry-run`, { says: /has not come yet today/ })
+      await t.show(`revert photos --at ${soon} --delete-newer --yes`, { code: 4, says: /may mean another time/ })
+      expect(await contents(t.near.admin, 'photos')).to.deep.equal(damaged)
+    }),
+  )
+
+  it('joins the words of a time, and no other argument', () => {
+    const cases = [
+      'get|a/b|--at|2026-01-31 14:00:03 UTC|out',
+      'get|a/b|--at=2026-01-31 14:00:03|.',
+      'get|a/b|--at|14:00|-',
+      'get|a/b|--at|14:00 CET',
+      'ls|--at|1h|30m',
+      'ls|photos|--at|2 h ago|-r',
+      'revert|photos|--at|Sat, 31 Jan 2026 14:00:03 GMT|--yes',
+      'archive|get|2026-01-31 14:00:03|photos|--into|old',
+      'put|--|--at|2|h',
+    ]
+    for (const line of cases) expect(joinTimes(line.split(/[| ]/))).to.deep.equal(line.split('|'))
+  })
+
+  it("gives an archive the end of a listed second, and a time of day in the user's zone", () => {
+    const point = (text: string): string =>
+      readPointTime(text, Date.parse('2026-01-31T20:00Z'), { TZ: 'Asia/Tokyo' }).point
+    expect(point('2026-01-31 14:00:03')).to.equal('2026-01-31T14:00:03.999Z')
+    expect(point('04:00')).to.equal('2026-01-31T19:00:00.999Z')
+    expect(point('2030-01-31T14:00:03Z')).to.equal('2030-01-31T14:00:03Z')
+    expect(['latest', '12345678901d', '3d'].map(isPointTime)).to.deep.equal([false, false, true])
+  })
 
   it('does not take an object that is overwritten after the listing for that of the time', () => {
     let overwrite: (() => unknown) | undefined

@@ -1,6 +1,7 @@
 /** `bucket undo`, `defaults set --undo`, and undo in `status` and `doctor`, on a simulated cluster. */
 
 import { expect } from 'chai'
+import { showUndoStatus } from '../../../src/cli/undo/text.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { runHoldfast } from '../../support/command-line.ts'
 import { onCluster, overwrite, stored, userWith } from './kit.ts'
@@ -54,6 +55,13 @@ describe('the period of undo', () => {
       await t.show('bucket undo photos', { says: /REMOVED\nphotos .* 2 +8 B .*:\d\d\n[^]*holdfast undo/ })
     }),
   )
+
+  it('shows a reach that the end of the period has not passed when it is pasted', () => {
+    const horizonMs = Date.parse('2026-01-31T14:00:03.250Z')
+    const undo = { horizonMs, defaultPeriodMs: 3_600_000, bucketsOn: 1, bucketsOff: 0, objects: 0, bytes: 0 }
+    expect(showUndoStatus({ ...undo, limitedBy: 'period' })).to.include('2026-01-31 14:10:04 UTC')
+    expect(showUndoStatus({ ...undo, limitedBy: 'space' })).to.include('2026-01-31 14:00:04 UTC')
+  })
 
   it(
     'is offered by doctor only to servers that have it off',

@@ -7,13 +7,17 @@ import { showLoss, uncountedLoss, type UndoLoss } from '../../../model/objects/u
 import type { ListEntry, StoredVersion } from '../../../sdk/api/types.ts'
 import { resolveTime } from '../../../sdk/rewind/time.ts'
 import type { RewindOptions, RewindPoint, RewindStart } from '../../../sdk/rewind/types.ts'
-import { type CommonOptions, type Run, suggestBucket, warn } from '../../context.ts'
+import { type CommonOptions, environmentOf, type Run, suggestBucket, warn } from '../../context.ts'
 import { plural, showName } from '../../format.ts'
 import { findArchiveAdvice } from './archive.ts'
+import { ownZone, tellReading } from './given-time.ts'
 import { exactTime } from './totals.ts'
 
 export function atOption(description: string): Option {
-  return new Option('--at <time>', `${description}: an age such as 2h, or a time such as 2026-01-31T14:00+01:00`)
+  return new Option(
+    '--at <time>',
+    `${description}: an age such as 2h, a time of day such as 14:00, or any time that Holdfast prints`,
+  )
 }
 
 /** The options that name the cluster as the user did, because a pasted command must not reach another one. */
@@ -41,25 +45,31 @@ async function describeLoss(
 async function withArchive(
   run: Run,
   bucket: string,
-  { at, prefix = '' }: RewindOptions,
+  { at, timeZone, prefix = '' }: RewindOptions,
   flags: CommonOptions,
   error: StoreError,
 ): Promise<StoreError> {
   const undo = await run.store.admin.undo.get(bucket, run.limits).catch(() => undefined)
   if (undo === undefined) return error
-  const wanted = { bucket, prefix, loss: uncountedLoss(resolveTime(at, undo.timeMs)), connection: connectionOf(flags) }
+  const wanted = {
+    bucket,
+    prefix,
+    loss: uncountedLoss(resolveTime(at, undo.timeMs, { timeZone })),
+    connection: connectionOf(flags),
+  }
   const { command } = await findArchiveAdvice(run.store, wanted, run.limits)
   if (command === undefined) return error
   return new StoreError(error.code, `${error.message}; an archive may have it: ${command}`, { details: error.details })
 }
 
-/** Fixes the time, and prints the warnings. */
+/** Fixes the time, and prints how it was read and the warnings. */
 export async function beginAt(
   run: Run,
   bucket: string,
-  options: RewindOptions,
+  given: RewindOptions,
   flags: CommonOptions,
 ): Promise<RewindStart> {
+  const options = { ...given, timeZone: ownZone(environmentOf(run.surroundings)) }
   const start = await suggestBucket(run, bucket, () =>
     run.store.rewind.begin(bucket, { readOnly: true, ...run.limits, ...options }),
   ).catch(async (error: unknown) => {
@@ -67,6 +77,7 @@ export async function beginAt(
       ? await withArchive(run, bucket, options, flags, error)
       : error
   })
+  tellReading(run.surroundings, start, run.json)
   for (const warning of start.warnings) warn(run.surroundings, showName(warning))
   return start
 }

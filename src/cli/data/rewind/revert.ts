@@ -59,9 +59,12 @@ async function* stepsOf(
   } while (after !== undefined)
 }
 
-function lineOf({ action, key, note }: RewindOutcome): string {
+function lineOf({ action, key, note }: { action: string; key: string; note?: string | undefined }): string {
   return `${action.padEnd(7)}  ${showName(note === undefined ? key : `${key}  (${note})`)}\n`
 }
+
+/** The JSON document has its list of keys open while the steps arrive, so these wait in memory. */
+const leftOutMax = 1000
 
 export class Report {
   totals: Totals = noTotals
@@ -73,6 +76,7 @@ export class Report {
   isComplete = true
   readonly #run: Run
   readonly #findArchive: (loss: UndoLoss | undefined) => Promise<ArchiveAdvice>
+  readonly #leftOut: string[] = []
   #printed = 0
   #hasWarned = false
   #hasUnreadable = false
@@ -88,6 +92,7 @@ export class Report {
     this.#hasWarned ||= step.warning !== undefined
     this.#hasUnreadable ||= step.outcomes.some(({ code }) => code === 'DATA_LOST')
     this.code ??= step.outcomes.find(({ code }) => code !== undefined)?.code
+    this.#leftOut.push(...(step.leftOut ?? []).slice(0, leftOutMax - this.#leftOut.length))
     this.loss = step.loss
     this.isComplete &&= step.isComplete
   }
@@ -103,6 +108,7 @@ export class Report {
       for await (const step of steps) {
         this.#count(step)
         if (step.outcomes.length > 0) await write(step.outcomes.map(json ? asJson : lineOf).join(''))
+        if (!json && step.leftOut) await write(step.leftOut.map((key) => lineOf({ action: 'gone', key })).join(''))
       }
       finished = true
       // The times of the loss do not describe an unreadable version.
@@ -110,17 +116,23 @@ export class Report {
         this.archive = await this.#findArchive(this.#hasUnreadable ? undefined : this.loss)
     } finally {
       const { totals, loss, archive } = this
-      const tail = { totals, finished, isComplete: finished && this.isComplete, loss, archive }
+      const tail = { totals, leftOut: this.#leftOut, finished, isComplete: finished && this.isComplete, loss, archive }
       if (json) await write(`],${JSON.stringify(tail).slice(1)}\n`)
     }
   }
 }
 
-function nothingFound(target: string, { bucket, atMs, keptOf }: RewindPoint): StoreError {
+/** The command that finds deleted objects without a time. */
+function searchCommand(target: string, { keptOf }: RewindPoint, flags: RewindFlags): string {
+  const command = keptOf === undefined ? ['ls', '-r', '--versions'] : ['undo']
+  return ['holdfast', ...command, target, ...connectionOf(flags)].map(shellWord).join(' ')
+}
+
+function nothingFound(target: string, { bucket, atMs, keptOf }: RewindPoint, search: string): StoreError {
   const problem =
     keptOf === undefined
       ? `has no versions: check with "holdfast ls --versions ${bucket}"`
-      : `has no objects at ${exactTime(atMs)}: check the name, and choose a time after they were written and before they were deleted`
+      : `has no objects at ${exactTime(atMs)}: check the name, or find the deletes without a time: ${search}`
   return new StoreError('NOT_FOUND', `${quote(target)} ${problem}`)
 }
 
@@ -132,6 +144,10 @@ export async function revertTo(run: Run, target: string, at: string, flags: Rewi
   const point = { ...start, skipAfter }
   const dryRun = flags.dryRun === true || flags.yes !== true
   const command = `${commandOf(target, start.atMs, { ...flags, skipAfter })} --yes`
+  if (!dryRun && start.doubt !== undefined) {
+    const advice = `check the plan without --yes, or give --at ${exactTime(start.atMs)}`
+    throw new StoreError('CONDITION_FAILED', `not done: ${quote(at)} may mean another time: ${advice}`)
+  }
   const { skipAfter: _, ...others } = flags
   // A removed bucket comes back without replacing anything.
   const undo =
@@ -154,11 +170,17 @@ export async function revertTo(run: Run, target: string, at: string, flags: Rewi
     throw error
   })
   const { totals, loss, archive, code = 'CONDITION_FAILED' } = report
-  if (loss === undefined && Object.values(totals).every((count) => count === 0)) throw nothingFound(target, point)
+  const search = searchCommand(target, point, flags)
+  const isEmpty = loss === undefined && Object.values({ ...totals, leftOut: 0 }).every((count) => count === 0)
+  if (isEmpty && totals.leftOut === 0) throw nothingFound(target, point, search)
   say(showTotals(totals, dryRun))
+  if (totals.leftOut + totals.unknown > 0) say(`to get back what was written and deleted after that time: ${search}`)
   if (archive !== undefined)
     say(`${loss === undefined ? 'some objects of that time are missing' : showLoss(loss)}; ${archive.text}`)
-  if (totals.newer > 0) say('--delete-newer deletes the newer objects')
+  // The time is before both the bucket and undo, so the run can only have missed what the user wanted.
+  const isTooEarly = start.createdMs !== undefined && start.atMs < (start.horizonMs ?? 0)
+  if (isEmpty && !isTooEarly) throw nothingFound(target, point, search)
+  if (totals.newer > 0 && !isTooEarly) say('--delete-newer deletes the newer objects')
   const hasChanges = totals.restore + totals.delete > 0
   if (hasChanges) say(...(dryRun ? [`to do it: ${command}`] : undoLines))
   const left = totals.changed + totals.unknown + totals.failed
@@ -169,6 +191,9 @@ export async function revertTo(run: Run, target: string, at: string, flags: Rewi
       ? [`${plural(left, 'key')} ${dryRun ? 'cannot' : 'could not'} be returned to that time (see above)`]
       : []),
     ...(loss === undefined ? [] : [showLoss(loss)]),
+    ...(isTooEarly && !hasChanges && totals.newer + totals.leftOut > 0
+      ? [`nothing to restore: bucket ${bucket} did not exist at that time`]
+      : []),
   ]
   if (problems.length > 0) throw new StoreError(isUnconfirmed ? 'CONDITION_FAILED' : code, problems.join('; '))
 }

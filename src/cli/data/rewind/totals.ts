@@ -3,7 +3,7 @@
 import type { RewindAction, RewindStep } from '../../../sdk/rewind/types.ts'
 import { plural, showBytes } from '../../format.ts'
 
-export type Totals = Readonly<Record<RewindAction | 'same' | 'bytes', number>>
+export type Totals = Readonly<Record<RewindAction | 'same' | 'leftOut' | 'bytes', number>>
 
 export const noTotals: Totals = {
   restore: 0,
@@ -13,11 +13,12 @@ export const noTotals: Totals = {
   unknown: 0,
   failed: 0,
   same: 0,
+  leftOut: 0,
   bytes: 0,
 }
 
-export function withStep(before: Totals, { outcomes, same }: RewindStep): Totals {
-  const totals = { ...before, same: before.same + same }
+export function withStep(before: Totals, { outcomes, same, leftOut = [] }: RewindStep): Totals {
+  const totals = { ...before, same: before.same + same, leftOut: before.leftOut + leftOut.length }
   for (const { action, size = 0 } of outcomes) {
     totals[action]++
     totals.bytes += size
@@ -30,6 +31,7 @@ export function showTotals(totals: Totals, isPlan: boolean): string {
     [totals.delete, isPlan ? 'to delete' : 'deleted'],
     [totals.same, 'unchanged'],
     [totals.newer, 'newer and kept'],
+    [totals.leftOut, 'written and deleted since, and left out'],
     [totals.changed, 'changed meanwhile and skipped'],
     [totals.unknown, 'skipped for missing history'],
     [totals.failed, 'failed'],

@@ -14,6 +14,7 @@ import { openArchive } from '../../../archive/store/open.ts'
 import type { ListedPoint, PointList } from '../../../archive/types.ts'
 import { assert } from '../../../base/assert.ts'
 import { readArchiveAccess } from '../../../cli/archive/access.ts'
+import { isPointTime, readPointTime } from '../../../cli/data/rewind/given-time.ts'
 import { plural } from '../../../cli/format.ts'
 import { WorkReporter } from '../../../cli/tasks/work.ts'
 import { masterKeyVariable, readMasterKeys } from '../../../config/secrets.ts'
@@ -180,6 +181,9 @@ export async function restoreFromArchive(
 ): Promise<void> {
   const flag = (name: string): string | undefined => optional(start.values, name, textOf)
   const dir = directoryOf(start.values)
+  const given = flag('point')
+  const time = given !== undefined && isPointTime(given) ? readPointTime(given, Date.now(), environment) : undefined
+  const wanted = time?.point ?? given
   const refillsNow = choiceOf(start.values, 'refill', ['now', 'later'])
   const storeFlags = { awsProfile: flag('aws-profile'), remoteCa: flag('remote-ca') }
   const access = readArchiveAccess(textOf(start.values, 'from'), storeFlags, environment)
@@ -207,8 +211,9 @@ export async function restoreFromArchive(
   try {
     const archive = openArchive(env, { files: openFiles(access, signal), masterKeys })
     const list = await archive.points()
-    const point = pointOf(list, flag('point'), begun, dir)
-    if (begun === undefined) choiceLines(list, point, flag('point') !== undefined).forEach(warn)
+    if (time !== undefined) warn(time.reading)
+    const point = pointOf(list, wanted, begun, dir)
+    if (begun === undefined) choiceLines(list, point, wanted !== undefined).forEach(warn)
     else warn(`${dir} already holds point ${begun}, so this command only refills its missing data`)
     if (begun === undefined) (await damageLines(archive, list, point)).forEach(warn)
     const isKeyExported = masterKeys.some((key) => masterKeyCheck(nodeCrypto, key) === point.image.masterKeyCheck)
@@ -235,7 +240,7 @@ export async function restoreFromArchive(
       return { restart, outcome }
     })
     reporter.end()
-    await finish(start, restored.restart, source, restored.outcome, passedPoints(list, point, flag('point')))
+    await finish(start, restored.restart, source, restored.outcome, passedPoints(list, point, wanted))
   } finally {
     reporter.end()
     ended.abort()

@@ -4,14 +4,14 @@
  */
 
 import { Command, CommanderError } from 'commander'
-import { closest } from '../base/suggest.ts'
 import { unknownVariableWarnings } from '../config/environment.ts'
 import { StoreError } from '../model/errors.ts'
-import { quote } from '../model/names.ts'
 import { environmentOf, reportError, type Surroundings, warn } from './context.ts'
+import { joinTimes } from './data/rewind/given-time.ts'
 import { measureTablesWith } from './format.ts'
 import { addAliases } from './help/aliases.ts'
 import { groupCommands } from './help/groups.ts'
+import { metadataOnly, pointerFor, unknownCommand, withOwnName } from './help/guesses.ts'
 import { subcommandOf } from './help/help-command.ts'
 import { formatHelp } from './help/layout.ts'
 import { withHelpCommands } from './help/topics.ts'
@@ -59,30 +59,32 @@ function namedCommand(program: Command, args: readonly string[]): Named {
   return { command, words, unknown: undefined }
 }
 
-function usageError(error: CommanderError, { words }: Named): StoreError {
+function usageError(error: CommanderError, { command, words, unknown }: Named): StoreError {
+  // A command that also runs by itself reports an unknown subcommand as an argument too many.
+  const isExcess = error.code === 'commander.excessArguments' && command.registeredArguments.length === 0
+  if (unknown !== undefined && (isExcess || error.code === 'commander.unknownCommand'))
+    return unknownCommand(command, unknown)
+  const [first = ''] = command.args
+  if (isExcess && pointerFor(command, first) !== undefined) return unknownCommand(command, first)
+  const scope =
+    words === 'backup ' ? `; ${metadataOnly.backup}` : words === 'restore ' ? `; ${metadataOnly.restore}` : ''
   const message = error.message
     .replace(/^error: /, '')
     .replace(/\n\(Did you mean (.*?)\)/s, ' (did you mean $1)')
     .replace(/'([^']{77})[^']{4,}'/g, "'$1...'")
     .trim()
-  return new StoreError('USAGE', `${message}: see "holdfast ${words}--help"`)
+  return new StoreError('USAGE', `${message}: see "holdfast ${words}--help"${scope}`)
 }
 
 /**
  * Throws USAGE if help is requested for an unknown command. The parser would print the parent's help and exit with 0,
  * and a script would conclude that the command exists.
  */
-function checkHelpTarget(args: readonly string[], { command, words, unknown }: Named): void {
+function checkHelpTarget(args: readonly string[], { command, unknown }: Named): void {
   const end = args.indexOf('--')
   const before = end < 0 ? args : args.slice(0, end)
   if (before[0] === 'help' || !(before.includes('--help') || before.includes('-h'))) return
-  if (unknown === undefined) return
-  const suggestion = closest(
-    unknown,
-    command.commands.map((one) => one.name()),
-  )
-  const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`
-  throw new StoreError('USAGE', `unknown command ${quote(words + unknown)}${hint}: see "holdfast ${words}--help"`)
+  if (unknown !== undefined) throw unknownCommand(command, unknown)
 }
 
 /** Makes messages name `holdfast help TOPIC` in place of the path of a runbook. JSON keeps the path. */
@@ -125,8 +127,9 @@ export async function createProgram(surroundings: Surroundings, options: CliOpti
   return addAliases(program)
 }
 
-/** Runs `args` (without node and script); resolves to the exit code and never rejects. */
-export async function runCli(args: readonly string[], given: Surroundings, options: CliOptions): Promise<number> {
+/** Runs `typed` (without node and script); resolves to the exit code and never rejects. */
+export async function runCli(typed: readonly string[], given: Surroundings, options: CliOptions): Promise<number> {
+  const args = withOwnName(typed)
   measureTablesWith(await loadDisplayWidth())
   const surroundings = surroundingsFor(args, given)
   const program = await createProgram(surroundings, options, args[0])
@@ -142,7 +145,7 @@ export async function runCli(args: readonly string[], given: Surroundings, optio
       return 0
     }
     checkHelpTarget(args, named)
-    await program.parseAsync(args, { from: 'user' })
+    await program.parseAsync(joinTimes(args), { from: 'user' })
     return 0
   } catch (error) {
     if (!(error instanceof CommanderError)) return reportError(surroundings, error, verbose)

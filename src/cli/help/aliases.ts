@@ -6,6 +6,7 @@ import { subcommandOf } from './help-command.ts'
 export const synonyms: readonly (readonly string[])[] = [
   ['rm', 'remove'],
   ['ls', 'list'],
+  ['add', 'create'],
   ['show', 'info'],
   ['maintain', 'maintenance'],
 ]

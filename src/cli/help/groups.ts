@@ -1,5 +1,5 @@
 /**
- * Groups the commands in `holdfast --help` by task. Every top-level command needs a place in this table.
+ * Groups the commands in `holdfast --help` and `holdfast help commands` by task. Every top-level command needs a place in this table.
  */
 
 import type { Command } from 'commander'
@@ -11,14 +11,22 @@ export const firstCommands: Readonly<Record<string, string>> = {
   address: 'give the cluster one address that survives the loss of a machine',
   user: 'give an application a bucket and a key',
   alert: 'hear of failures by mail or in a chat',
+  undo: 'get back what was deleted or overwritten',
+  archive: 'keep a copy of all data elsewhere, and get files back from it',
   'master-key': 'save the key that a restore needs',
   migrate: 'move in from MinIO or another S3 store',
 }
 
+/** What a user of `server` needs. `--help` shows only these. */
+export const mainCommands: readonly string[] = [
+  'mb rb bucket put get ls du cp mv rm sync share volume',
+  'server status doctor alert machine disk address quota defaults erasure upgrade',
+  'user key policy grant token',
+  'undo revert archive export master-key replication drill migrate env help',
+].flatMap((names) => names.split(' '))
+
 const groups: Readonly<Record<string, readonly string[]>> = {
-  'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert erase sync watch share chunk'.split(
-    ' ',
-  ),
+  'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm erase sync watch share chunk'.split(' '),
   'Use block volumes:': ['volume'],
   'Run a cluster:': ['server', 'up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator'],
   'Check health:': ['status', 'doctor', 'alert', 'usage', 'console', 'incident', 'fsck', 'tasks', 'clock'],
@@ -51,6 +59,8 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'token',
   ],
   'Back up and recover:': [
+    'undo',
+    'revert',
     'archive',
     'backup',
     'restore',

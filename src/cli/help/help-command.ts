@@ -5,11 +5,10 @@
  */
 
 import type { Command } from 'commander'
-import { closest } from '../../base/suggest.ts'
 import { StoreError } from '../../model/errors.ts'
-import { quote } from '../../model/names.ts'
 import type { Surroundings } from '../context.ts'
 import { examples } from '../format.ts'
+import { unknownCommand, withOwnName } from './guesses.ts'
 import { listCommands } from './layout.ts'
 import { commandSectionOf, readTopic, topicGroups, topicNames } from './topics.ts'
 
@@ -33,15 +32,7 @@ function findCommand(program: Command, words: readonly string[]): Command {
   for (const [at, word] of words.entries()) {
     if (command.commands.length === 0) break
     const next = subcommandOf(command, word)
-    if (next === undefined) {
-      const names = command.commands.map((one) => one.name())
-      const near = closest(word, at === 0 ? [...names, 'commands', 'topics', ...topicNames()] : names)
-      const hint = near === undefined ? '' : ` (did you mean ${near}?)`
-      const usage = ['holdfast', ...words.slice(0, at), '--help'].join(' ')
-      const topics = at === 0 ? ' and "holdfast help topics"' : ''
-      const name = quote(words.slice(0, at + 1).join(' '))
-      throw new StoreError('USAGE', `unknown command ${name}${hint}: see "${usage}"${topics}`)
-    }
+    if (next === undefined) throw unknownCommand(command, word, at === 0 ? ['commands', 'topics', ...topicNames()] : [])
     command = next
   }
   return command
@@ -61,7 +52,7 @@ function showHelp(program: Command, words: readonly string[], { stdout }: Surrou
   if (command !== undefined) return command.outputHelp()
   const page = words.length !== 1 ? undefined : name === 'topics' ? listTopics() : readTopic(name)
   const showsUsage = page === undefined || subcommandOf(program, name) !== undefined
-  if (showsUsage) findCommand(program, words).outputHelp()
+  if (showsUsage) findCommand(program, withOwnName(words)).outputHelp()
   if (page !== undefined) stdout.write(showsUsage ? `\n${page}` : page)
 }
 

@@ -2,7 +2,7 @@
 
 import { type Command, Help, type Option } from 'commander'
 import { helpColumns, wrapped } from '../format.ts'
-import { firstCommands } from './groups.ts'
+import { firstCommands, mainCommands } from './groups.ts'
 
 /** A longer term gets a line of its own. */
 const termMax = 24
@@ -37,11 +37,14 @@ export function listCommands(program: Command): string {
 }
 
 function overview(program: Command): string[] {
-  const groups = groupsOf(program).map(([heading, all]): Row => [heading, all.map((one) => one.name()).join(' ')])
+  const groups = groupsOf(program).flatMap(([heading, all]): Row[] => {
+    const names = all.map((one) => one.name()).filter((name) => mainCommands.includes(name))
+    return names.length === 0 ? [] : [[heading, names.join(' ')]]
+  })
   return [
     ...section('Start here:', Object.entries(firstCommands)),
-    ...section('All commands:', groups),
-    'Each command has --help, and "holdfast help commands" describes them all.\n' +
+    ...section('Main commands:', groups),
+    'Each command has --help. "holdfast help commands" describes these and the rest.\n' +
       '"holdfast help topics" lists the guides. --version prints the version.',
   ]
 }

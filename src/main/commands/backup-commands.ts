@@ -13,6 +13,7 @@ import {
 } from '../../cli/context.ts'
 import { fileError, writeTarget } from '../../cli/data/local/files.ts'
 import { examples, showBytes } from '../../cli/format.ts'
+import { metadataOnly } from '../../cli/help/guesses.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { backupClaimLimits } from '../../model/objects/claim-limits.ts'
@@ -39,7 +40,7 @@ async function checkTarget(file: string): Promise<void> {
   if (beginsAsBackup(begin)) return
   throw new StoreError(
     'CONDITION_FAILED',
-    `back up the metadata: ${quote(file)} exists and is not a backup: name another file, or give --overwrite`,
+    `back up the metadata: ${quote(file)} exists and is not a backup: name another file, or give --overwrite; ${metadataOnly.backup}`,
   )
 }
 
@@ -78,7 +79,10 @@ async function backUp(run: Run, file: string, keepMs: number | undefined): Promi
     const kept = summary.claim
       ? `Its data ${showBackupClaim(summary.claim)}.`
       : 'The cluster keeps no deleted data for this backup.'
-    run.result({ file, ...summary }, `${file}  ${showBytes(summary.fileBytes)}\n\n${showBackup(summary)}\n\n${kept}`)
+    run.result(
+      { file, ...summary },
+      `${file}  ${showBytes(summary.fileBytes)}\n\n${showBackup(summary)}\n\n${kept}\nNote: ${metadataOnly.backup}.`,
+    )
   } finally {
     progress.end()
   }
@@ -86,14 +90,14 @@ async function backUp(run: Run, file: string, keepMs: number | undefined): Promi
 
 export function addBackupCommands(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('backup <file>'))
-    .description('back up the metadata of a running cluster to a file (- for stdout)')
+    .description('save only the metadata to a file (- for stdout); "archive add" keeps copies of the data')
     .option('--verify', 'check an existing backup and show its summary; needs no cluster')
     .option('--keep <time>', 'how long the cluster keeps deleted data that the backup needs, or 0 (default: 48h)')
     .option('--overwrite', 'replace the file even if it is not a backup')
     .addHelpText(
       'after',
       examples('holdfast backup /backups/meta.hfb', 'holdfast backup --verify /backups/meta.hfb') +
-        '\n\nA backup holds object names and chunk locations.\nObject data stays on the storage nodes.\nExit codes of --verify: 0 intact, 6 damaged or not a backup.',
+        '\n\nA backup holds object names and chunk locations.\nIt holds no object data: "holdfast archive add" keeps copies of that.\nExit codes of --verify: 0 intact, 6 damaged or not a backup.',
     )
     .action(async (file: string, flags: CommonOptions & { verify?: boolean; overwrite?: boolean; keep?: string }) => {
       if (flags.verify !== true) {
@@ -107,7 +111,9 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
     })
   program
     .command('restore [file]')
-    .description('create a new first meta node from a backup, after all meta nodes are lost')
+    .description(
+      'rebuild only the metadata from a backup, after all meta nodes are lost; "undo" and "archive get" bring back objects',
+    )
     .option('--from-disk <dir...>', 'use the backups and journals on these data disks, in place of a file')
     .option('--data <dir>', 'empty data directory for the new node')
     .option('--id <m>', 'name of the new node')

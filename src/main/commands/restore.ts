@@ -6,6 +6,7 @@ import { utf8 } from '../../base/bytes.ts'
 import { environmentOf, type Surroundings, warn } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
 import { plural, showSeconds, showTime } from '../../cli/format.ts'
+import { metadataOnly } from '../../cli/help/guesses.ts'
 import { loadConfig } from '../../config/load.ts'
 import { nodeAddresses } from '../../config/node-config.ts'
 import { metaOptions } from '../../config/options.ts'
@@ -121,10 +122,16 @@ async function checkFlags(file: string | undefined, flags: RestoreFlags): Promis
   const { fromDisk, data, seen, copy, replay = 'on', id = copy ? 'copy' : undefined } = flags
   const listen = flags.listen ?? (copy ? `127.0.0.1:${(await findPorts('127.0.0.1', copyPort, 1))[0]}` : undefined)
   if ((file === undefined) === (fromDisk === undefined)) {
-    throw new StoreError('USAGE', 'restore needs one source: a backup file, or --from-disk DIR')
+    throw new StoreError(
+      'USAGE',
+      `${metadataOnly.restore}. For the metadata, restore needs one source: a backup file, or --from-disk DIR`,
+    )
   }
   if (data === undefined || id === undefined || listen === undefined) {
-    throw new StoreError('USAGE', 'restore needs a new meta node: --data DIR --id M --listen HOST:PORT')
+    throw new StoreError(
+      'USAGE',
+      `${metadataOnly.restore}. For the metadata, restore needs a new meta node: --data DIR --id M --listen HOST:PORT`,
+    )
   }
   if (!isNodeId(id)) throw new StoreError('USAGE', `--id ${quote(id)} is not a node name`)
   if (replay !== 'on' && replay !== 'off') throw new StoreError('USAGE', `--replay ${quote(replay)} is not on or off`)

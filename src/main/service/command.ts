@@ -4,14 +4,12 @@
  */
 
 import type { Command, Option } from 'commander'
-import { closest } from '../../base/suggest.ts'
 import { environmentOf, type Surroundings, warn } from '../../cli/context.ts'
+import { unknownCommand } from '../../cli/help/guesses.ts'
 import type { Environment } from '../../config/environment.ts'
 import { loadConfig } from '../../config/load.ts'
 import type { ConfigOption } from '../../config/options.ts'
 import { type ConfigValues, switchOf } from '../../config/values.ts'
-import { StoreError } from '../../model/errors.ts'
-import { quote } from '../../model/names.ts'
 import { endWithStdin, stopSignal, stopWithStdin, surviveHangup } from '../process/stop-signal.ts'
 
 /** What a service gets from the process that runs it. */
@@ -80,12 +78,7 @@ export function valuesOf(command: Command, { options, variables }: Service, envi
 /** Throws USAGE for an unknown subcommand. */
 function checkWords(command: Command): void {
   const [word] = command.args
-  if (word === undefined) return
-  const names = command.commands.map((one) => one.name())
-  const suggestion = closest(word, names)
-  const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`
-  const name = `${command.name()} ${word}`
-  throw new StoreError('USAGE', `unknown command ${quote(name)}${hint}: see "holdfast ${command.name()} --help"`)
+  if (word !== undefined) throw unknownCommand(command, word)
 }
 
 /** Gives `command` the flags of `service`, and makes it run the service until SIGTERM or Ctrl-C. */

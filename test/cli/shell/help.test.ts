@@ -26,8 +26,11 @@ function run(line: string, environment: Environment = {}): Promise<Said> {
 describe('help', () => {
   it('has every command in a group', () => {
     const { stdout } = spawnSync(process.execPath, [program, '--help'], { encoding: 'utf8' })
-    expect(stdout).to.match(/Start here:\n {2}server [^]*Store and read data: +mb [^]*Run a cluster: +server /)
-    expect(stdout, 'add the command to src/cli/help/groups.ts').not.to.match(/^ *Commands:/m)
+    expect(stdout).to.match(/Start here:\n {2}server [^]*Store and read data: +mb [^]*Run a cluster: +server\n/)
+    const all = spawnSync(process.execPath, [program, 'help', 'commands'], { encoding: 'utf8' }).stdout
+    expect(all, 'add the command to src/cli/help/groups.ts')
+      .to.include('witness')
+      .and.not.match(/^ *Commands:/m)
   })
 
   it('fits 80 columns for every command', async () => {

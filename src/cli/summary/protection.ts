@@ -5,6 +5,7 @@ import { sharedFateOf } from '../../model/archive/location.ts'
 import type { ArchiveStatus } from '../../model/archive/status.ts'
 import { showForecast } from '../../model/disks/space.ts'
 import type { HealthCodeName } from '../../model/health-codes.ts'
+import { usableReachMs } from '../../model/objects/undo.ts'
 import { showAge } from '../../model/tasks/tasks.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { DrillStatus } from '../../sdk/drills/types.ts'
@@ -186,6 +187,14 @@ function showFallback({ archives = [] }: ClusterStatus): string {
     : 'no archive has earlier deletes'
 }
 
+/** An age for `--at`. The whole period would be out of reach by the time that the command runs. */
+function showReach(undo: NonNullable<ClusterStatus['undo']>, nowMs: number): string {
+  if (undo.limitedBy !== 'period') return showAge(Math.max(0, nowMs - undo.horizonMs))
+  const ageMs = Math.max(0, nowMs - usableReachMs(undo))
+  const hours = Math.floor(ageMs / 3_600_000)
+  return hours < 48 ? showAge(ageMs) : `${showAge(ageMs)} ${hours % 24} h`
+}
+
 function againstDelete(facts: ProtectionFacts): Answer {
   const { undo } = facts.status
   const final = 'without versioning, deletes are final'
@@ -195,7 +204,7 @@ function againstDelete(facts: ProtectionFacts): Answer {
     const command = defaultPeriodMs === 0 ? 'defaults set --undo 7d' : 'bucket undo BUCKET default'
     return { state: 'no', text: `undo is off; ${final}: "holdfast ${command}"` }
   }
-  const reach = horizonMs === 0 ? 'undo is on' : `undo reaches back ${showAge(Math.max(0, facts.nowMs - horizonMs))}`
+  const reach = horizonMs === 0 ? 'undo is on' : `undo reaches back ${showReach(undo, facts.nowMs)}`
   const isCut = limitedBy === 'space' || limitedBy === 'metadata'
   const isShort = has(facts.status, 'UNDO_SHORT')
   const isShortened = isCut || isShort

@@ -2,6 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { showTime } from '../../cli/format.ts'
 import type { LiveDrillView } from '../../console/protocol.ts'
 import type { ScenarioSummary } from '../../drills/types.ts'
 import { getJson, postJson, useQuery } from '../api.ts'
@@ -68,7 +69,7 @@ export function LiveDrills({ view, isBusy, onChange }: LiveProps): VNode {
       <p>
         {last === null
           ? 'No live drill has run to its end yet.'
-          : `The last one, ${last.scenario}, ${last.passed ? 'passed' : 'failed'} on ${new Date(last.startedMs).toLocaleString()}.`}
+          : `The last one, ${last.scenario}, ${last.passed ? 'passed' : 'failed'} on ${showTime(last.startedMs)} UTC.`}
       </p>
       {running !== null && !isBusy && (
         <div>

@@ -66,7 +66,7 @@ function rankOf({ action, note }: Line): number {
 }
 
 function advanced(before: Progress, step: RewindAnswer): Progress {
-  const lines: Line[] = [...step.outcomes]
+  const lines: Line[] = [...step.outcomes, ...(step.leftOut ?? []).map((key): Line => ({ key, action: 'leftOut' }))]
   const shown = [...before.shown, ...lines].sort((a, b) => rankOf(a) - rankOf(b)).slice(0, shownMax)
   const lost = step.loss && [showLoss(step.loss), ...(step.archive === undefined ? [] : [step.archive])].join('; ')
   // Later steps repeat the warnings.

@@ -8,11 +8,11 @@ import { postJson } from '../api.ts'
 import { Action, Choice, Field, type Step, type Values } from '../manage/forms.tsx'
 import { inConsoleWords, Pass, Warnings } from './pass.tsx'
 
-const timeHint = 'An age such as 2h, or a time such as 2026-01-31 14:00 UTC.'
+const timeHint = 'An age such as 2h, a time of day such as 14:00, or a time copied from a list.'
 
 function parametersOf(start: RewindStart): Values {
-  const { bucket, prefix, into = '', atMs, skipAfter, keptOf = 0, horizonMs = 0 } = start
-  const numbers = Object.entries({ atMs, skipAfter, keptOf, horizonMs })
+  const { bucket, prefix, into = '', atMs, skipAfter, keptOf = 0, horizonMs = 0, createdMs = 0 } = start
+  const numbers = Object.entries({ atMs, skipAfter, keptOf, horizonMs, createdMs })
   return { bucket, prefix, into, ...Object.fromEntries(numbers.map(([name, value]) => [name, String(value)])) }
 }
 
@@ -23,8 +23,9 @@ interface RevertProps {
 }
 
 async function plan({ bucket, prefix, onEnd }: RevertProps, { at = '', newer, into = '' }: Values): Promise<Step> {
+  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions()
   const begin = (time: string): Promise<RewindStart> =>
-    postJson<RewindStart>('/api/rewind/begin', { bucket, prefix, into, at: time }).catch((error: unknown) => {
+    postJson<RewindStart>('/api/rewind/begin', { bucket, prefix, into, timeZone, at: time }).catch((error: unknown) => {
       throw new Error(inConsoleWords(error, into !== ''))
     })
   const start = await begin(at)
@@ -49,9 +50,9 @@ async function plan({ bucket, prefix, onEnd }: RevertProps, { at = '', newer, in
   const children = (
     <>
       <p>
-        Back to <strong>{exactTime(start.atMs)}</strong>, which is {new Date(start.atMs).toLocaleString()} in your time
-        zone. Objects that change from now on are skipped.
+        Back to <strong>{exactTime(start.atMs)}</strong>. Objects that change from now on are skipped.
       </p>
+      <p class={start.doubt === undefined ? 'note' : 'trouble'}>Holdfast {start.reading}.</p>
       <Warnings texts={start.warnings} hasInto={into !== ''} />
       <Pass {...pass} apply={false} onEnd={(isDone) => (isPlanned = isDone)} />
     </>

@@ -199,6 +199,7 @@ describe('--at', () => {
       'get|a/b|--at|14:00|-',
       'get|a/b|--at|14:00 CET',
       'ls|--at|1h|30m',
+      'revert|photos|--at|6 days 23 h',
       'ls|photos|--at|2 h ago|-r',
       'revert|photos|--at|Sat, 31 Jan 2026 14:00:03 GMT|--yes',
       'archive|get|2026-01-31 14:00:03|photos|--into|old',

@@ -78,7 +78,7 @@ describe('the summary of the status', () => {
       'protected against',
       '  a disk          yes     any 1 disk may fail; all copies verified 4 days ago',
       '  a machine       yes     any 1 machine may fail; drill passed 9 days ago',
-      '  a wrong delete  yes     undo reaches back 7 days; drill passed 2 days ago',
+      '  a wrong delete  yes     undo reaches back 6 days 23 h; drill passed 2 days ago',
       '  the site        yes     archived 10 min ago; restore rehearsed 3 days ago',
       '',
       '"holdfast status --details" shows everything',

@@ -122,12 +122,6 @@ export class Report {
   }
 }
 
-/** The command that finds deleted objects without a time. */
-function searchCommand(target: string, { keptOf }: RewindPoint, flags: RewindFlags): string {
-  const command = keptOf === undefined ? ['ls', '-r', '--versions'] : ['undo']
-  return ['holdfast', ...command, target, ...connectionOf(flags)].map(shellWord).join(' ')
-}
-
 function nothingFound(target: string, { bucket, atMs, keptOf }: RewindPoint, search: string): StoreError {
   const problem =
     keptOf === undefined
@@ -170,7 +164,7 @@ export async function revertTo(run: Run, target: string, at: string, flags: Rewi
     throw error
   })
   const { totals, loss, archive, code = 'CONDITION_FAILED' } = report
-  const search = searchCommand(target, point, flags)
+  const search = ['holdfast', 'undo', target, ...connectionOf(flags)].map(shellWord).join(' ')
   const isEmpty = loss === undefined && Object.values({ ...totals, leftOut: 0 }).every((count) => count === 0)
   if (isEmpty && totals.leftOut === 0) throw nothingFound(target, point, search)
   say(showTotals(totals, dryRun))

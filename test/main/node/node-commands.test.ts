@@ -81,7 +81,9 @@ describe('commands that run nodes', () => {
   it('an unknown meta subcommand is a usage error with a suggestion', async () => {
     const { code, err } = await run('meta', 'transfr', 'm3')
     expect(code).to.equal(2)
-    expect(err).to.equal('holdfast: unknown command "meta transfr" (did you mean transfer?): see "holdfast meta --help"\n')
+    expect(err).to.equal(
+      'holdfast: unknown command "meta transfr" (did you mean transfer?): see "holdfast meta --help"\n',
+    )
   })
 
   it('witness takes the options of a meta node and shows those that matter to it', async () => {

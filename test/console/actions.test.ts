@@ -46,6 +46,19 @@ describe('console: actions', () => {
     expect(String(page.body)).to.match(/"url":"http:\/\/nas:7480\/abc\/cat\?/)
   })
 
+  it('stops reading the bursts of a large bucket when the browser stops waiting', async () => {
+    const browser = new AbortController()
+    let wasStopped = false
+    kit.onCall = (name, _scope, options) => {
+      if (name === 'undo.scopes') return [{ removedMs: 0 }]
+      browser.abort()
+      wasStopped = (options as { signal: AbortSignal }).signal.aborted
+      return {}
+    }
+    await kit.ask('GET', '/api/undo/bursts?bucket=abc', { ...admin, signal: browser.signal })
+    expect(wasStopped).to.equal(true)
+  })
+
   it('sends a stored HTML file as an attachment that cannot run', async () => {
     const { headers, pieces } = await download('site/index.html')
     expect(headers).to.include({ 'content-type': 'application/octet-stream', 'x-content-type-options': 'nosniff' })

@@ -5,6 +5,7 @@ import { useEffect, useState } from 'preact/hooks'
 import { showName, showSeconds, showTime } from '../../cli/format.ts'
 import type { AddedWebhook, WebhookEntry } from '../../console/objects/protocol.ts'
 import { type NotificationRule, webhookOf } from '../../model/replication/webhooks.ts'
+import { Copyable } from '../access/copy.tsx'
 import { change, postJson, useQuery, withQuery } from '../api.ts'
 import { ErrorNote, Panel, Pending, StatusIcon, Table, type Tone } from '../labels.tsx'
 import { Action, Choice, Entry, Field, type Step, useReload, type Values } from '../manage/forms.tsx'
@@ -58,10 +59,7 @@ function AddWebhook({ bucket, onClose }: ChangeProps): VNode {
       <>
         <p>The webhook is added. The receiver can check each request with this secret. It is not shown again.</p>
         <dl class="secret">
-          <dt>Signing secret</dt>
-          <dd>
-            <code>{signingSecret}</code>
-          </dd>
+          <Copyable name="Signing secret" what="the signing secret" text={signingSecret} />
         </dl>
       </>
     )

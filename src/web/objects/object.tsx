@@ -64,6 +64,9 @@ export function ObjectView({ bucket, name, version }: ObjectViewProps): VNode {
         </div>
       )}
       <Pending value={value} error={error} />
+      {value === undefined && error !== undefined && mayUndo && (
+        <p>If it was deleted, Undo shows what is kept of it.</p>
+      )}
       {value !== undefined && (
         <ObjectDetails page={value} turn={setFrom}>
           {may(to('GetObject')) && <PreviewPanel key={value.object.etag} {...object} etag={value.object.etag} />}

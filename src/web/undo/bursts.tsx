@@ -21,6 +21,12 @@ export function newestOf({ bursts }: BurstList): Burst | undefined {
   return bursts.find((burst) => burst.kind === 'change' && burst.undone < sizeOf(burst))
 }
 
+/** True if the choice is one burst, and others have deletes that are not undone. */
+export function leavesDeletes({ bursts }: BurstList, chosen: Chosen | undefined): boolean {
+  if (chosen === undefined || chosen === 'deleted') return false
+  return bursts.some((one) => one !== chosen && one.deletes > 0 && one.undone < sizeOf(one))
+}
+
 function titleOf({ deletes, overwrites, key, folder }: Burst): string {
   const counts = [
     deletes > 0 && `${showCount(deletes)} deleted`,

@@ -2,12 +2,12 @@
 
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { showName } from '../../cli/format.ts'
+import { showName, showTime } from '../../cli/format.ts'
 import type { BurstList } from '../../console/objects/protocol.ts'
 import { useQuery, withQuery } from '../api.ts'
 import { ErrorNote } from '../labels.tsx'
 import { Dialog, Entry, type Step } from '../manage/forms.tsx'
-import { BurstChoice, type Chosen, newestOf } from './bursts.tsx'
+import { BurstChoice, type Chosen, leavesDeletes, newestOf } from './bursts.tsx'
 import { inConsoleWords, Pass } from './pass.tsx'
 
 const path = '/api/undo/step'
@@ -47,21 +47,34 @@ function RestoreDialog({ place, title, onClose }: RestoreProps & { readonly titl
   const burst = chosen === undefined || chosen === 'deleted' ? '' : JSON.stringify(chosen)
   const planId = `${settledInto} ${burst}`
   const isEmpty = list?.bursts.length === 0
+  const rest = place.exact === undefined && list !== undefined && leavesDeletes(list, chosen) && (
+    <p class="note">What was deleted at other times stays deleted. “Everything that is deleted” restores that too.</p>
+  )
   const run = async (): Promise<Step> => {
     if (chosen === undefined) throw new Error('Choose what to restore.')
     const request = { ...place, burst, into }
     const resume = 'To continue, make the same choice again.'
-    return { children: <Pass {...{ path, request, resume }} apply expected={counts.current.get(planId)} /> }
+    const children = (
+      <>
+        <Pass {...{ path, request, resume }} apply expected={counts.current.get(planId)} />
+        {rest}
+      </>
+    )
+    return { children }
   }
   const children = (
     <>
       {error !== undefined && <ErrorNote error={inConsoleWords(error, into !== '')} />}
       {list === undefined && error === undefined && <p class="note">Reading the recent changes.</p>}
       {isEmpty ? (
-        <p>No deletes or overwrites are kept here.</p>
+        <p>
+          No deletes or overwrites are kept here.
+          {list.horizonMs > 0 && ` Undo reaches back to ${showTime(list.horizonMs)} UTC.`}
+        </p>
       ) : (
         <BurstChoice {...{ list, chosen }} offersDeleted={place.exact === undefined} onChoose={setPicked} />
       )}
+      {rest}
       {place.removed !== undefined && (
         <Entry label="New bucket" hint="The objects come back in it." required value={into} onValue={setInto} />
       )}

@@ -65,6 +65,7 @@ export function Revert(props: RevertProps): VNode {
   return (
     <Action label="Revert to a time" title={title} submit="Show plan" run={(values) => plan(props, values)}>
       <p>Each object gets back the version that it had at that time. Versioning or undo keeps what is replaced.</p>
+      <p class="note">If you do not know the time, use Undo instead.</p>
       <Field label="Time" name="at" hint={timeHint} required />
       <Choice
         label="Newer objects"

@@ -94,7 +94,7 @@ requires(aBrowser).describe('long: objects and buckets in the console', () => {
     await user.page.keyboard.press('Escape')
     await user.tabTo('Delete the selection', 'Enter')
     await user.sees('This deletes 3 objects')
-    await user.sees('has no versioning')
+    await user.sees('deleted permanently: undo is off')
     await user.tabTo('Delete', 'Enter')
     await user.sees('Finished: 3 objects deleted')
     await user.tabTo('Close', 'Enter')

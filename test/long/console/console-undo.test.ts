@@ -77,6 +77,7 @@ requires(aBrowser).describe('long: undo in the console', () => {
     await user.submit()
     await user.sees('Incomplete: 1 object restored')
     await user.sees('it has newer content, which stays')
+    await user.sees('What was deleted at other times stays deleted')
     await checkPage(user.page, `Restore ${hostile}/`)
     await user.press('Close')
     expect(await contents(kit.store, bucket)).to.deep.equal({ [a]: 'good', [raced]: 'newer' })

@@ -11,14 +11,14 @@ function checkChoice(target: string | undefined, id: string | undefined, flags: 
   const refuse = (message: string): never => {
     throw new StoreError('USAGE', message)
   }
-  if (flags.at !== undefined) refuse('undo needs no time: leave out --at, or use "holdfast revert" with it')
+  if (flags.at !== undefined) refuse('undo needs no time: leave out --at, or use "holdfast revert TARGET --at TIME"')
   if (target === undefined && (flags.last ?? flags.all ?? flags.yes ?? flags.into) !== undefined)
     refuse('name a bucket, a folder or a key')
   if (id === undefined) return
   if ((flags.last ?? flags.all) !== undefined) refuse('give only one of an id, --last and --all')
   if (!/^[0-9a-f]{8}$/.test(id))
     refuse(
-      `${quote(id)} is not an id from the list: "holdfast revert" takes a time, and "holdfast bucket undo" a period`,
+      `${quote(id)} is not an id from the list: a time needs "holdfast revert TARGET --at TIME", and a period "holdfast bucket undo BUCKET PERIOD"`,
     )
 }
 

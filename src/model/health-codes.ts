@@ -434,7 +434,8 @@ export function joinTexts(parts: readonly (string | FindingText)[]): FindingText
   return next === '' ? { summary } : { summary, cause: texts.map((one) => one.cause ?? one.summary).join('; '), next }
 }
 
-/** Undefined for an unknown code from a newer leader. */
-export function adviceOf(code: string): HealthAdvice | undefined {
-  return Object.hasOwn(healthCodes, code) ? healthCodes[code as HealthCodeName] : undefined
+/** Undefined for an unknown code from a newer leader. `page` is that of the finding. */
+export function adviceOf(code: string, page?: string): HealthAdvice | undefined {
+  const advice = Object.hasOwn(healthCodes, code) ? healthCodes[code as HealthCodeName] : undefined
+  return advice && page ? { ...advice, page } : advice
 }

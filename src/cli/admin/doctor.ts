@@ -199,8 +199,7 @@ async function refusalsOf(run: Run): Promise<Pick<Diagnosis, 'refusals'>> {
 }
 
 function explained(finding: ClusterStatus['codes'][number]): Finding {
-  const known = adviceOf(finding.code)
-  return { ...finding, advice: known === undefined ? null : { ...known, page: finding.page ?? known.page } }
+  return { ...finding, advice: adviceOf(finding.code, finding.page) ?? null }
 }
 
 /** The diagnosis when a certificate or a key keeps this machine from asking. */

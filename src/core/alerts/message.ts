@@ -57,8 +57,8 @@ function titleOf({ firing, resolved, effects = [], reason }: News, { clusterId, 
   return oneLine(`${prefix} ${first.isDrill === true ? 'drill, ' : ''}${state}: ${first.code}${where}${more}`)
 }
 
-function firingLines({ code, severity, sinceMs, summary, isDrill }: Alert): Line[] {
-  const advice = adviceOf(code)
+function firingLines({ code, severity, sinceMs, summary, isDrill, page }: Alert): Line[] {
+  const advice = adviceOf(code, page)
   const head = headLines(`${code} (${severity}), since ${showTime(sinceMs)}`, summary)
   const act = (text: string): Line[] => [...head, { text, rank: ranks.act }]
   if (isDrill === true) return act('A live drill is running. You get another message if this outlasts it.')
@@ -104,8 +104,8 @@ function incidentLine({ id, title, lastGoodMs, detectedMs, wholeMs }: IncidentTi
   return `Incident ${id} (${title}): last healthy ${showTime(lastGoodMs)}, detected ${showTime(detectedMs)}${whole}`
 }
 
-function fieldsOf({ code, machine, severity, summary, sinceMs, endedMs, isDrill = false }: Alert): object {
-  return { code, machine, severity, summary, sinceMs, endedMs, isDrill, advice: adviceOf(code) ?? null }
+function fieldsOf({ code, machine, severity, summary, sinceMs, endedMs, isDrill = false, page }: Alert): object {
+  return { code, machine, severity, summary, sinceMs, endedMs, isDrill, advice: adviceOf(code, page) ?? null }
 }
 
 export function composeMessage(news: News, context: MessageContext): Message {

@@ -54,6 +54,7 @@ export function observationOf(status: Status, down: readonly string[]): Observat
       code,
       severity,
       summary: (finding.summary ?? '').slice(0, syncLimits.summaryMax),
+      ...(finding.page && { page: finding.page }),
       ...(finding.coveredBy && { isCovered: true }),
       ...(hasDrill &&
         code !== 'CHUNKS_LOST' &&

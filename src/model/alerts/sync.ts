@@ -37,6 +37,8 @@ export interface Condition {
   readonly machine: string
   readonly severity: string
   readonly summary: string
+  /** The runbook, if it is not that of the code. */
+  readonly page?: string
   /** Another finding reports its cause. */
   readonly isCovered?: boolean
   readonly isDrill?: boolean

@@ -8,7 +8,8 @@ const common = {
 const ofPoints = { ...common, verify: '`holdfast archive run --wait` makes a complete point.' } as const
 const ofRehearsals = {
   ...common,
-  check: '`holdfast archive status` shows the cause for an archive. For an export, the message names it.',
+  check:
+    '`holdfast archive status` shows the cause for an archive. For an export, the message names it, and the runbook is `holdfast help rescue`.',
   verify: '`holdfast archive rehearse --wait` passes. For an export, `holdfast rehearse` passes.',
 } as const
 const notice = 'This is a notice: it does not change the verdict.'

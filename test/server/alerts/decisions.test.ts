@@ -7,6 +7,7 @@ import { activeMutes } from '../../../src/core/alerts/mutes.ts'
 import { bodyOf } from '../../../src/core/alerts/receivers.ts'
 import { afterDelivery, emptyRecord, isNewer, newsOf } from '../../../src/core/alerts/records.ts'
 import { AlertTracker } from '../../../src/core/alerts/tracker.ts'
+import { rescueNotices } from '../../../src/core/meta/rescue/schedule.ts'
 import { observationOf } from '../../../src/meta/alerts/observe.ts'
 import type { Condition } from '../../../src/model/alerts/sync.ts'
 import { checkedTarget, smtpServerOf } from '../../../src/model/alerts/targets.ts'
@@ -94,6 +95,16 @@ describe('alerts', () => {
       failed(2, 'critical'),
     ]
     expect(steps.map((conditions) => show(60, ...conditions).length)).to.eql([1, 1, 1, 0, 0])
+  })
+
+  it("name the runbook of an export's rehearsal, and not that of the archive", () => {
+    const runs = [{ machine: 'a', outcome: 'failed', cause: 'no backup', ageMs: 0, failures: 1 }] as const
+    const { conditions } = observationOf({ notices: rescueNotices({ ageMs: 0, provenAgeMs: 0, runs }) }, [])
+    const firing = conditions.map((one) => ({ ...one, sinceMs: 0 }))
+    const context = { clusterId: 'ab'.repeat(16), machine: 'a', target: 'chat', wallMs: 0 }
+    const { text, fields } = composeMessage({ reason: 'firing', firing, resolved: [] }, context)
+    expect(text).to.include('Runbook: `holdfast help rescue`')
+    expect(fields).to.have.nested.property('firing[0].advice.page', 'rescue.md')
   })
 
   it('report the effect of a muted cause', () => {

@@ -21,6 +21,15 @@ import { plural } from './format.ts'
 import { Progress, type Terminal } from './progress.ts'
 
 /** The command line's I/O dependencies. Tests substitute their own. */
+export interface JoinSteps {
+  /** What to do on this machine first. */
+  readonly lines: readonly string[]
+  /** Where the others reach it after that. */
+  readonly address?: string
+  /** The options that a further machine needs, as words of a shell. */
+  readonly flags: readonly string[]
+}
+
 export interface Surroundings {
   /** Opens the store that --meta, --profile, the environment or --dir name. */
   connect(
@@ -44,6 +53,8 @@ export interface Surroundings {
   ) => Promise<ArchivePoints>
   /** The variables that `holdfast env` prints. */
   readonly clientVariables?: (options: CommonOptions) => Promise<Readonly<Record<string, string>>>
+  /** Undefined unless this machine has a server of that cluster. */
+  readonly joinSteps?: (options: CommonOptions, clusterId: string) => Promise<JoinSteps | undefined>
   /** Chooses the release of the server in `dir`. `clusterVersionAt` gives 0 if the cluster does not answer. */
   readonly useRelease?: (
     release: string,

@@ -103,6 +103,8 @@ export interface TaskView {
 }
 
 export interface JoinToken extends CreatedToken {
+  /** The cluster listens only on loopback, so the command does not work yet. */
+  readonly isClosed?: true
   /** For a shell on the new machine. It does not hold the token. */
   readonly command: string
 }

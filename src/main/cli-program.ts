@@ -42,6 +42,7 @@ function processSurroundings(): Surroundings {
     s3Env: async () => (await import('./replicator/s3-env.ts')).s3Env(),
     listArchive: async (...given) => (await import('./archiver/list.ts')).listArchive(...given),
     clientVariables: async (options) => (await import('./commands/env-command.ts')).variablesOf(options, true),
+    joinSteps: async (...given) => (await import('./server/steps/join-steps.ts')).joinStepsOf(...given),
     useRelease: async (...given) => (await import('./server/releases/choose.ts')).useRelease(...given),
     stdout: process.stdout,
     stderr: process.stderr,

@@ -122,6 +122,14 @@ describe('console: operations', () => {
     })
   })
 
+  it('says that no machine can join a server on loopback', async () => {
+    const meta = [{ role: 'leader', address: '127.0.0.1:7400' }]
+    onCall = async (name) =>
+      name === 'admin.status' ? { nodes: [], chunks: {}, repair: {}, meta } : { token: 'TOKEN' }
+    const { body } = await kit.page('POST', '/api/token/create', { body: { role: 'server', ttl: '1h' } })
+    expect(JSON.parse(String(body)) as JoinToken).to.include({ isClosed: true })
+  })
+
   it('shows a task only to its session, and stops it at the logout', async () => {
     const secure = new LoginKit()
     let signal: AbortSignal | undefined

@@ -3,7 +3,7 @@
 import type { ArchiveLocation } from '../../model/archive/location.ts'
 import type { ArchivePlace } from '../../model/archive/place.ts'
 import type { ArchiveAccess } from '../../model/archive/spec.ts'
-import type { RehearsalReport } from '../../model/archive/state.ts'
+import type { RehearsalReport, ServerOptions } from '../../model/archive/state.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import type { WorkCount } from '../../model/tasks/progress.ts'
 import type { Directories } from '../../ports/archive/directory.ts'
@@ -51,6 +51,8 @@ export interface ArchiverPorts {
   readonly locate?: Locate | undefined
   /** A folder of its own for each job and use. It is removed after the job. */
   scratch(job: Pick<Job, 'number'>, use: 'cache' | 'work'): Scratch
+  /** Those of this machine's `holdfast server`, if it has one. */
+  readonly serverOptions?: (() => Promise<ServerOptions['options'] | undefined>) | undefined
   /** How long pruning keeps an unused file. Default a day. */
   readonly pruneGraceMs?: number | undefined
   /** Without it, each rehearsal is reported as skipped. */

@@ -7,6 +7,7 @@ import { isDiscarding } from '../../core/archive/schedule.ts'
 import { scrubRate } from '../../core/archive/scrub-pace.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import {
+  archiveCommand,
   type ArchiveAccess,
   archiveAccessOf,
   type ArchiveSpec,
@@ -36,6 +37,7 @@ import type { ArchiverPorts } from './ports.ts'
 import { absenceOfJob } from './presence.ts'
 import { onlyAddsRequests } from './requests.ts'
 import { Scheduler, type TaskBodies, type TaskContext } from './scheduler.ts'
+import { saveServerOptions } from './server-options.ts'
 
 const nothingRead = { readBytes: 0, shareRead: 0, tookMs: 0, fullRestoreMs: null, damagedFiles: [] }
 /** Each is downloaded again every day, to notice a repair at the store. */
@@ -74,6 +76,7 @@ class ArchiveTasks implements TaskBodies {
       const clusterId = await this.#clusterId(context)
       const earlierScanMs = context.state().scanMs
       const damaged = await readNotes(run, archiveNotes.damagedFiles)
+      await saveServerOptions(this.#ports, run, context)
       const { sequence } = await makePoint(this.#ports.env, {
         store: run.store,
         archive,
@@ -154,7 +157,8 @@ class ArchiveTasks implements TaskBodies {
     const report = await this.#using(context, 'read', async (archive) => {
       await this.#checkOwner(archive, context)
       point = restorable(await archive.points()).at(-1)
-      if (point === undefined) return without('failed', 'the store has no readable point: run "holdfast archive run"')
+      if (point === undefined)
+        return without('failed', `the store has no readable point: run ${archiveCommand('run', this.#run.job.name)}`)
       this.#rehearsing = point.id
       const onCursor = (next: string): void => context.update({ rehearsalCursor: next })
       const { timeMs } = await this.#run.store.admin.clockStatus({ signal })

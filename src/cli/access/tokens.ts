@@ -2,13 +2,22 @@
 
 import type { Command } from 'commander'
 import { quoted } from '../../drills/schedule.ts'
-import { defaultPorts } from '../../model/address.ts'
+import { defaultPorts, hostOf } from '../../model/address.ts'
 import { enrollmentLimits, machineRoles } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import type { CreateTokenOptions } from '../../sdk/enrollment/types.ts'
-import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import {
+  type CommonOptions,
+  type JoinSteps,
+  parseTime,
+  type Run,
+  runWithStore,
+  type Surroundings,
+  withCommon,
+} from '../context.ts'
 import { examples, showTime, table } from '../format.ts'
 
 interface CreateFlags extends CommonOptions {
@@ -28,23 +37,35 @@ export function tokenOptionsOf(flags: CreateFlags): CreateTokenOptions {
 }
 
 /** The command for a new machine, with the leader's address. A caller who may not read the status gets a placeholder. */
-export async function joinCommand(store: Store, limits: CallLimits): Promise<string> {
-  const status = await store.admin.status(limits).catch(() => undefined)
-  const address = status?.meta.find(({ role }) => role === 'leader')?.address ?? 'HOST'
+function commandOf(status: ClusterStatus | undefined, steps?: JoinSteps): string {
+  const address = steps?.address ?? status?.meta.find(({ role }) => role === 'leader')?.address ?? 'HOST'
   const host = address.replace(new RegExp(`:${defaultPorts.meta}$`), '')
-  return `holdfast server --join ${quoted([host])} --token-file FILE --data DIR --disk DIR`
+  const flags = ['--token-file FILE --data DIR --disk DIR', ...(steps?.flags ?? [])].join(' ')
+  return `holdfast server --join ${quoted([host])} ${flags}`
 }
 
-async function create(run: Run, options: CreateTokenOptions): Promise<void> {
+/** For the console, which does not know how the server was started. */
+export async function joinAdvice(store: Store, limits: CallLimits): Promise<{ command: string; isClosed?: true }> {
+  const status = await store.admin.status(limits).catch(() => undefined)
+  // That is where --single keeps its nodes.
+  const isClosed = status?.meta.every(({ address }) => hostOf(address) === '127.0.0.1') === true
+  return { command: commandOf(status), ...(isClosed && { isClosed }) }
+}
+
+async function create(run: Run, flags: CommonOptions, options: CreateTokenOptions): Promise<void> {
   const created = await run.store.admin.tokens.create({ ...options, ...run.limits })
   run.result({ ...created, role: options.role }, created.token)
+  // The token exists, so no failure here may fail the command.
+  const status = await run.store.admin.status(run.limits).catch(() => undefined)
+  const steps = status && (await run.surroundings.joinSteps?.(flags, status.clusterId).catch(() => undefined))
   const remarks = [
     `Token ${created.id} is valid until ${showTime(created.expiresMs)} UTC.`,
     options.role === 'server'
       ? 'A server token gives full control of the cluster: keep it secret.'
       : 'A storage token admits machines that store and can read chunks: keep it secret.',
-    'Copy it into a file on the new machine, and run there:',
-    `  ${await joinCommand(run.store, run.limits)}`,
+    ...(steps?.lines ?? []),
+    'Copy the token into a file on the new machine, and run there:',
+    `  ${commandOf(status, steps)}`,
     'With sudo and --systemd, leave out --token-file and --data, and paste the token.',
   ]
   run.surroundings.stderr.write(`${remarks.join('\n')}\n`)
@@ -76,7 +97,7 @@ export function addTokenCommands(program: Command, surroundings: Surroundings): 
     .addHelpText('after', examples('holdfast token create > token', 'holdfast token create --role storage --uses 1'))
     .action((flags: CreateFlags) => {
       const options = tokenOptionsOf(flags)
-      return runWithStore(surroundings, flags, (run) => create(run, options))
+      return runWithStore(surroundings, flags, (run) => create(run, flags, options))
     })
   withCommon(token.command('ls'))
     .description('list the tokens, without their secrets')

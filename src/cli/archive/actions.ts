@@ -1,6 +1,7 @@
 /** The bodies of the `archive` commands. */
 
 import { readAwsKey } from '../../config/credentials/aws-key.ts'
+import { archiveCommand, archiveNameDefault } from '../../model/archive/spec.ts'
 import { scrubPassMs } from '../../model/archive/traffic.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { AffectedObject, ArchiveRunOptions, ArchiveStatus } from '../../replication/archive/admin/types.ts'
@@ -119,7 +120,7 @@ export async function rehearse(run: Run, flags: WaitFlags): Promise<void> {
   const read = `read ${showPercent(report.shareRead)} of the data in ${showSpan(report.tookMs)}`
   const estimate = report.fullRestoreMs === null ? '' : `; a full restore takes about ${showSpan(report.fullRestoreMs)}`
   const damaged = report.damagedPoints
-    ? `\nThe archive has ${plural(report.damagedPoints, 'damaged point')}: see "holdfast archive ls".`
+    ? `\nThe archive has ${plural(report.damagedPoints, 'damaged point')}: see ${archiveCommand('ls', flags.name ?? archiveNameDefault)}.`
     : ''
   run.result(report, `the rehearsal of point ${report.point} passed: ${read}${estimate}${damaged}`)
 }

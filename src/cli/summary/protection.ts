@@ -1,6 +1,7 @@
 /** What protects against each kind of loss, and when that was last proven. The console shows it too. */
 
 import { isBeyondLoopback } from '../../model/address.ts'
+import { archiveCommand } from '../../model/archive/spec.ts'
 import { sharedFateOf } from '../../model/archive/location.ts'
 import type { ArchiveStatus } from '../../model/archive/status.ts'
 import { showForecast } from '../../model/disks/space.ts'
@@ -167,7 +168,8 @@ function againstMachine(facts: ProtectionFacts): Answer {
   const survives = tolerance.data.machines > 0 && new Set(members.map(({ machine }) => machine)).size > 1
   if (count < machinesMin) {
     if (!survives && isLocalCluster(status)) return { state: 'no', text: 'all nodes run on this machine' }
-    const join = `${machinesMin - count} more: "holdfast ${isServer(status) ? 'server --join ADDRESS' : 'help server'}"`
+    // A join begins with a token. That command prints the other steps, which differ for --single.
+    const join = `${machinesMin - count} more: "holdfast ${isServer(status) ? 'token create' : 'help server'}"`
     return survives
       ? { state: 'partly', text: `the data survives, but service stops; add ${join}` }
       : { state: 'no', text: `it needs ${machinesMin} machines; add ${join}` }
@@ -253,7 +255,7 @@ function byArchive(archive: ArchiveStatus, status: ClusterStatus): Answer {
     return answer('partly', `${what}; a restore needs the key: "holdfast master-key export"`)
   const everyMs = fullRead?.everyMs ?? 0
   const slow = everyMs > fullReadMsMax ? `read whole only once in ${showPeriod(everyMs)}; ` : ''
-  const proof = proven ? `restore rehearsed ${ago(proven.ageMs)}` : 'not proven: "holdfast archive rehearse"'
+  const proof = proven ? `restore rehearsed ${ago(proven.ageMs)}` : `not proven: ${archiveCommand('rehearse', name)}`
   return answer('yes', `${what}; ${slow}${proof}`)
 }
 

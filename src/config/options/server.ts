@@ -61,7 +61,12 @@ const startOptions: readonly ConfigOption[] = [
   },
   ...archiveOptions,
   file('master-key-file', 'the master key for --restore, if the data directory has lost it; for --init, a key to use'),
-  text('data', 'DIR', 'directory for the metadata, keys and logs; with --systemd, /var/lib/holdfast', './.holdfast'),
+  text(
+    'data',
+    'DIR',
+    'directory for the metadata, keys and logs; with --systemd, or --restore where the package is installed, /var/lib/holdfast',
+    './.holdfast',
+  ),
   text('empty-disk', 'refuse|accept', 'accept takes an empty directory as the replacement of a lost disk', 'refuse'),
   duration(
     'certificate-lifetime',

@@ -112,6 +112,7 @@ export const replicatorOptions = table(
     ...list('data-path', 'DIR', "with --archive-dir: this machine's data directories, which no archive may share"),
     form: 'words',
   },
+  { ...serverDir, doc: 'with --archive-dir: data directory of the "holdfast server" whose options a point records' },
   adminPort('off'),
   text('http', 'HOST:PORT', 'another name for --admin-port'),
   file('tls-cert', 'also serve that port over HTTPS with this certificate, which is reloaded when the file changes'),

@@ -1,6 +1,6 @@
 /** Join tokens, and the maintenance and removal of machines. A new token is in one response, and the console keeps no copy. */
 
-import { joinCommand, tokenOptionsOf } from '../../cli/access/tokens.ts'
+import { joinAdvice, tokenOptionsOf } from '../../cli/access/tokens.ts'
 import { maintenanceMaxMs } from '../../cli/admin/nodes.ts'
 import { parseTime } from '../../cli/context.ts'
 import { showRemoved } from '../../cli/admin/machines.ts'
@@ -12,8 +12,8 @@ import type { Call } from '../routes/route.ts'
 export async function createToken(store: Store, input: Input, limits: CallLimits): Promise<JoinToken> {
   const uses = input.optional('uses').trim()
   const options = tokenOptionsOf({ role: input.text('role'), ttl: input.text('ttl').trim(), ...(uses && { uses }) })
-  const command = await joinCommand(store, limits)
-  return { ...(await store.admin.tokens.create({ ...options, ...limits })), command }
+  const advice = await joinAdvice(store, limits)
+  return { ...(await store.admin.tokens.create({ ...options, ...limits })), ...advice }
 }
 
 export const maintainMachine: Call = (store, input, _limits, { tasks }) => {

@@ -10,11 +10,13 @@ import { s3ArchiveFiles } from '../../replication/archive/files.ts'
 import { S3Connection } from '../../replication/s3/connection.ts'
 import { s3Env } from '../replicator/s3-env.ts'
 
-export const directories: Directories = childDirectories()
+const readDirectories = childDirectories()
+export const archiverDirectories: Directories = childDirectories(undefined, 'write')
 
-/** The connection or the directory closes when the signal aborts. `isUncached` bypasses this machine's page cache. */
-export function openFiles(access: ArchiveAccess, signal: AbortSignal, isUncached = false): ArchiveFiles {
-  if (inDirectory(access)) return directoryArchiveFiles({ ...s3Env(), directories }, access.place, signal, isUncached)
+/** The connection or the directory closes when the signal aborts. An archiver bypasses this machine's page cache. */
+export function openFiles(access: ArchiveAccess, signal: AbortSignal, isArchiver = false): ArchiveFiles {
+  const directories = isArchiver ? archiverDirectories : readDirectories
+  if (inDirectory(access)) return directoryArchiveFiles({ ...s3Env(), directories }, access.place, signal, isArchiver)
   const { place, credentials } = access
   const connection = new S3Connection(s3Env(), { ...place, credentials })
   onAbort(signal, () => connection.close())

@@ -12,16 +12,17 @@ import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import type { Env } from '../../ports/env.ts'
 import { directoryTestRunner } from '../../replication/archive/directory/test-runner.ts'
 import type { JobRunners } from '../../replication/jobs/supervisor.ts'
-import { directories, openFiles } from './files.ts'
+import { archiverDirectories as directories, openFiles } from './files.ts'
 import { locateArchives } from './locate.ts'
 import { rehearsalsIn } from './rehearsal/launch.ts'
 import { jobFolder } from './scratch-folders.ts'
+import { readServerOptions } from './server-options.ts'
 
 export function archiverRunners(
   env: Env,
   directory: string,
   masterKeys: () => Uint8Array[],
-  dataPaths: readonly string[] = [],
+  { dataPath: dataPaths = [], serverDir }: { readonly dataPath?: readonly string[]; readonly serverDir?: string },
 ): JobRunners {
   const ownPaths = dataPaths.map((path) => resolve(path))
   const ports: ArchiverPorts = {
@@ -31,6 +32,7 @@ export function archiverRunners(
     directories,
     locate: locateArchives(directories, ownPaths),
     scratch: (job, use) => openScratch(join(directory, jobFolder(job), use)),
+    serverOptions: serverDir === undefined ? undefined : () => readServerOptions(serverDir),
     pruneGraceMs: process.env[smallLimitsVariable] === 'on' ? 5000 : undefined,
   }
   return {

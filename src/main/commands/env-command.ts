@@ -1,10 +1,10 @@
 /** `holdfast env`: prints the variables that point an S3 client at the cluster in a directory. It calls no node. */
 
-import { existsSync } from 'node:fs'
 import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
 import { examples } from '../../cli/format.ts'
 import { quoted } from '../../drills/schedule.ts'
+import { containerProgram } from '../../drivers/process/container.ts'
 import { isDnsName } from '../../model/endpoint/names.ts'
 import { StoreError } from '../../model/errors.ts'
 import { remoteEndpoint } from '../../server/endpoint/remote.ts'
@@ -20,8 +20,6 @@ interface EnvFlags {
 
 /** The gateway accepts every region, but most clients refuse to sign without one. */
 const region = 'us-east-1'
-/** Docker and Podman create these files. */
-const containerMarks = ['/.dockerenv', '/run/.containerenv']
 
 async function clientVariables(dir: string, isLocal = false, isRemote = false): Promise<Record<string, string>> {
   const { s3, security, public: published } = readClusterFile(dir) ?? {}
@@ -35,7 +33,7 @@ async function clientVariables(dir: string, isLocal = false, isRemote = false): 
   const { servesInstalled } = await import('../certs/install.ts')
   const state = (await openSavedState(dir)).current
   const recorded = (!isLocal && (isRemote ? published?.linkUrl : published?.url)) || s3.endpoint
-  const isInContainer = containerMarks.some((path) => existsSync(path))
+  const isInContainer = containerProgram() !== undefined
   const endpoint = isRemote && !published?.url ? remoteEndpoint(recorded, state, isInContainer) : recorded
   // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
   // The directory of --save keeps them, and an SDK calls BUCKET.NAME, which an installed certificate may not cover.

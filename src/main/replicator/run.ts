@@ -21,6 +21,7 @@ export interface ReplicatorFlags extends ServiceFlags {
   readonly archiveDir?: string
   readonly masterKeyFile?: string
   readonly dataPath?: readonly string[]
+  readonly serverDir?: string
 }
 
 export interface ReadyReplicator {
@@ -70,7 +71,7 @@ export async function runReplicator(
     const runners =
       archiveDir === undefined
         ? runnersOf(env, meta, members, hashing)
-        : (await import('../archiver/runners.ts')).archiverRunners(env, archiveDir, masterKeys, flags.dataPath)
+        : (await import('../archiver/runners.ts')).archiverRunners(env, archiveDir, masterKeys, flags)
     const supervisor = new Supervisor({
       env,
       store,

@@ -178,6 +178,7 @@ export function archiverArguments(
   return words('replicator', {
     ...client,
     'archive-dir': directory,
+    'server-dir': settings.dir,
     'master-key-file': securityFiles(settings.dir).masterKey,
   })
 }

@@ -5,6 +5,7 @@ import { plural } from '../../cli/format.ts'
 import { defaultPorts, isLoopbackHost } from '../../model/address.ts'
 import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import { copiesDefault } from '../../model/limits.ts'
+import { flagsOf, sharedOptionsOf } from '../../server/start/client-options.ts'
 import type { ProcessCounts } from '../../server/start/process-counts.ts'
 import { type ClusterFile, clusterFilePath } from '../local/cluster-file.ts'
 import { typedCommand } from '../process/typed-command.ts'
@@ -24,18 +25,17 @@ export interface ReadyFacts {
 }
 
 function joinLines({ settings, addresses }: Layout, { cluster, tokenFile }: ReadyFacts): string[] {
-  const { dir, disks, single, s3Tls } = settings
+  const { dir, disks, single, saved } = settings
   if (single && isLoopbackHost(addresses.host)) return []
   const holdfast = typedCommand()
   const member = cluster.meta.find(({ pid }) => pid !== 0) ?? cluster.meta[0]
   const address = member?.address.replace(new RegExp(`:${defaultPorts.meta}$`), '') ?? addresses.host
   const flags = ['--join', address, '--token-file', tokenFile ?? 'token', '--data', dir, '--disk', ...disks]
-  if (!s3Tls) flags.push('--s3-tls', 'off')
   return [
     tokenFile === undefined
       ? `To add a machine, run "${holdfast} token create --dir ${shellWord(dir)} > token", copy that file there, and run:`
       : `To add a machine, copy ${tokenFile} there. It gives full control and lasts 24 hours. Then run:`,
-    `  ${holdfast} server ${flags.map(shellWord).join(' ')}`,
+    `  ${holdfast} server ${[...flags.map(shellWord), ...flagsOf(sharedOptionsOf(saved))].join(' ')}`,
   ]
 }
 

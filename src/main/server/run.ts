@@ -37,6 +37,7 @@ import { checkOnlyMember, MetaMember } from './meta-member.ts'
 import { presetWarnings } from './presets.ts'
 import { readyText } from './ready-text.ts'
 import { checkRestoreFlags, directoryOf } from './settings.ts'
+import { withDefaultDirectory } from './setup/default-directory.ts'
 import { composeFollower } from './setup/follower.ts'
 import { initCluster, tokenPath } from './setup/init.ts'
 import { joinCluster, setupOf } from './setup/join.ts'
@@ -223,7 +224,8 @@ async function run(start: Start): Promise<void> {
 }
 
 /** Resolves when the machine has stopped, or when a restore has finished. */
-export async function runServer(start: Start): Promise<void> {
+export async function runServer(given: Start): Promise<void> {
+  const start = { ...given, values: await withDefaultDirectory(given.values, (line) => given.warn(line)) }
   if (!switchOf(start.values, 'restore')) setup = await askSetup(directoryOf(start.values))
   try {
     await run(setup === undefined ? start : startAsAsked(start, setup))

@@ -1,5 +1,6 @@
 /** The settings of an archive, as its job stores them. The job's secret is the store's key. */
 
+import { shellWord } from '../../base/shell-word.ts'
 import type { Credentials } from '../access/security.ts'
 import { StoreError } from '../errors.ts'
 import { quote } from '../names.ts'
@@ -78,6 +79,11 @@ export const archiveDefaults: ArchiveSettings = {
 
 export function archiveJobName(name: string = archiveNameDefault): JobName {
   return { kind: 'archive', name }
+}
+
+/** A command for this archive, in quotes. Without --name, it could reach another one. */
+export function archiveCommand(words: string, name: string): string {
+  return `"holdfast archive ${words}${name === archiveNameDefault ? '' : ` --name ${shellWord(name)}`}"`
 }
 
 /** The argument of `store.admin.jobs.create`. */

@@ -74,7 +74,14 @@ export interface ScrubPass {
   readonly endedMs?: number | undefined
 }
 
+/** The options on which clients depend, of the server that has made the last point. A restore reads them from the point. */
+export interface ServerOptions {
+  readonly savedMs: number
+  readonly options: Readonly<Record<string, string | number | readonly string[]>>
+}
+
 export interface ArchiveState {
+  readonly server?: ServerOptions | undefined
   readonly runs?: Readonly<Partial<Record<ArchiveTask, TaskRun>>>
   readonly running?: Readonly<Partial<Record<ArchiveTask, WorkProgress | undefined>>>
   /** Complete or partial. */

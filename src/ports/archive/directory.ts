@@ -39,8 +39,11 @@ export interface Directory {
 }
 
 export interface Directories {
-  /** Rejects with NOT_FOUND if the path is no directory. It closes when the signal aborts. */
-  open(path: string, signal: AbortSignal): Promise<Directory>
+  /**
+   * Rejects with NOT_FOUND if the path is no directory. It closes when the signal aborts.
+   * `isNew`: an archive is being added, so that error says how to create the directory.
+   */
+  open(path: string, signal: AbortSignal, isNew?: boolean): Promise<Directory>
   /** The start of a file, as text. It is cheap enough to repeat every few seconds, and keeps nothing open. */
   peek(path: string, name: string): Promise<string>
 }

@@ -61,7 +61,7 @@ function Arrivals(): VNode {
 
 /** The token lives in the dialog's state, and is gone when the dialog closes. */
 async function createToken(values: Values): Promise<Step> {
-  const { token, command, expiresMs } = await postJson<JoinToken>('/api/token/create', values)
+  const { token, command, expiresMs, isClosed } = await postJson<JoinToken>('/api/token/create', values)
   const power = values['role'] === 'server' ? 'gives full control of the cluster' : 'admits machines that can read data'
   return {
     children: (
@@ -69,6 +69,12 @@ async function createToken(values: Values): Promise<Step> {
         <p>
           The token {power}: keep it secret. It is not shown again, and is valid until {showTime(expiresMs)} UTC.
         </p>
+        {isClosed && (
+          <p>
+            Other machines cannot reach this server yet. Run <code>holdfast token create</code> on it, and follow those
+            steps instead.
+          </p>
+        )}
         <dl class="secret">
           <Copyable name="1. Copy the token into a file on the new machine" what="the token" text={token} />
           <Copyable

@@ -90,7 +90,7 @@ describe('the summary of the status', () => {
     const single = { nodes: [node('a', { disks: [{}] })], meta: [{ machine: 'a' }], tolerance: none, rescue: {} }
     const undo = { horizonMs: 0, defaultPeriodMs: 0, bucketsOn: 0, bucketsOff: 2 }
     expect(protection('a disk', single)).to.match(/^no: .*"holdfast disk add /)
-    expect(protection('a machine', single)).to.match(/^no: .*add 2 more: "holdfast server --join /)
+    expect(protection('a machine', single)).to.match(/^no: .*add 2 more: "holdfast token create"/)
     expect(protection('a wrong delete', { undo })).to.match(/^no: .*"holdfast defaults set --undo 7d"/)
     expect(protection('a wrong delete', { undo: undefined })).to.match(/^no: .*"holdfast upgrade"/)
     expect(protection('the site', { archives: undefined })).to.match(/^no: .*"holdfast archive add /)

@@ -31,6 +31,8 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
   'src/server/disks/check-path.ts': ['--shared-filesystem', '--with'],
   // It answers `holdfast upgrade --use`.
   'src/main/server/releases/choose.ts': ['--dir'],
+  // It completes the commands of clients.
+  'src/main/server/steps/start-command.ts': ['--dir'],
   // It builds a `holdfast address set`.
   'src/model/endpoint/setting.ts': ['--trusted-proxy'],
   // It does not manage these members.

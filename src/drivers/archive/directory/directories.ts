@@ -8,6 +8,7 @@ import type { Directories, Directory, DirectoryEntry, PathLocation } from '../..
 import { processClock } from '../../system/clock.ts'
 import { startChild } from '../../system/spawner.ts'
 import { type Answer, DirectoryChild } from './child.ts'
+import { missingCure, ownUser, readCure, readOnlyCure, writeCure } from './cures.ts'
 import type { Call } from './frames.ts'
 
 export interface DirectoryLimits {
@@ -21,13 +22,22 @@ export interface DirectoryLimits {
 const lingeringMax = 8
 const peekBytes = 128
 
-function failureOf(path: string, { kind }: Call, { code, message }: NonNullable<Answer['failure']>): StoreError {
-  const error = (own: ErrorCode, problem: string): StoreError =>
-    new StoreError(own, `the directory ${path} ${problem} (${message})`)
+/** What a process does with a directory, which decides the advice after a refusal. */
+type Use = 'read' | 'write' | 'create'
+
+function failureOf(path: string, { kind }: Call, use: Use, failure: NonNullable<Answer['failure']>): StoreError {
+  const { code, message, facts } = failure
+  const advice = (cure: typeof readCure | false): string => (cure && facts ? `: ${cure(path, facts, ownUser())}` : '')
+  const error = (own: ErrorCode, problem: string, cure: typeof readCure | false = false): StoreError =>
+    new StoreError(own, `the directory ${path} ${problem} (${message})${advice(cure)}`)
   if (code === 'ENOSPC' || code === 'EDQUOT') return error('NO_SPACE', 'is full')
-  if (code === 'EROFS') return error('IO', 'is read-only for this process')
-  if (code === 'EACCES' || code === 'EPERM') return error('IO', `refuses the user with id ${process.geteuid?.()}`)
-  if (kind === 'open' && code === 'ENOENT') return new StoreError('NOT_FOUND', `the directory ${path} does not exist`)
+  if (code === 'EROFS') return error('IO', 'is read-only for this process', use !== 'read' && readOnlyCure)
+  if (code === 'EACCES' || code === 'EPERM') {
+    const cure = use === 'read' ? kind === 'open' && readCure : writeCure
+    return error('IO', `refuses the user with id ${process.geteuid?.()}`, cure)
+  }
+  if (kind === 'open' && code === 'ENOENT')
+    return new StoreError('NOT_FOUND', `the directory ${path} does not exist${advice(use === 'create' && missingCure)}`)
   if (kind === 'open' && code === 'ENOTDIR') return new StoreError('NOT_FOUND', `${path} is not a directory`)
   return error(kind === 'read' && code === 'EIO' ? 'CORRUPT' : 'UNAVAILABLE', 'has failed')
 }
@@ -38,14 +48,16 @@ function hung(path: string): StoreError {
 
 class ChildDirectories implements Directories {
   readonly #limits: DirectoryLimits
+  readonly #use: Use
   /** By path, the processes that were killed and have not ended. */
   readonly #lingering = new Map<string, number>()
 
-  constructor(limits: DirectoryLimits) {
+  constructor(limits: DirectoryLimits, use: Use) {
+    this.#use = use
     this.#limits = limits
   }
 
-  async open(path: string, signal: AbortSignal): Promise<Directory> {
+  async open(path: string, signal: AbortSignal, isNew = false): Promise<Directory> {
     if (signal.aborted) throw asStoreError(signal.reason, 'open the directory')
     this.#requireRoom(path)
     const child = new DirectoryChild(path)
@@ -62,7 +74,7 @@ class ChildDirectories implements Directories {
     const send = async (call: Call, body?: readonly Uint8Array[]): Promise<Answer> => {
       const answer = await child.send(call, this.#limits[call.kind === 'open' ? 'openMs' : 'callMs'], body)
       if (answer.failure === undefined) return answer
-      throw failureOf(path, call, answer.failure)
+      throw failureOf(path, call, isNew ? 'create' : this.#use, answer.failure)
     }
     await send({ kind: 'open', path }).catch((error: unknown) => {
       close()
@@ -115,6 +127,9 @@ class ChildDirectories implements Directories {
   }
 }
 
-export function childDirectories(limits: DirectoryLimits = { openMs: 30_000, callMs: 120_000 }): Directories {
-  return new ChildDirectories(limits)
+export function childDirectories(
+  limits: DirectoryLimits = { openMs: 30_000, callMs: 120_000 },
+  use: Exclude<Use, 'create'> = 'read',
+): Directories {
+  return new ChildDirectories(limits, use)
 }

@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net'
 import type { ByteRange } from '../../../ports/archive/files.ts'
+import type { AccessFacts } from './access-facts.ts'
 
 /** It holds two random halves. The child sends the first and expects the second, because any user can connect to a port. */
 export const secretVariable = 'DIRECTORY_SECRET'
@@ -22,7 +23,7 @@ export interface Request {
 export interface Reply {
   readonly id: number
   readonly value?: unknown
-  readonly failure?: { readonly code: string; readonly message: string }
+  readonly failure?: { readonly code: string; readonly message: string; readonly facts?: AccessFacts | undefined }
 }
 
 export function sendFrame(

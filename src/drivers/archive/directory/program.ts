@@ -3,6 +3,7 @@
 import { connect } from 'node:net'
 import { alignedMemory } from '../../fs/aligned-memory.ts'
 import { nameProcess } from '../../process/name.ts'
+import { accessFactsOf } from './access-facts.ts'
 import { entriesOf, locate, readRange, removeFile, renameSynced, writeSynced } from './calls.ts'
 import { type Call, frameReader, proofBytes, type Request, secretVariable, sendFrame } from './frames.ts'
 
@@ -12,6 +13,9 @@ const secret = process.env[secretVariable] ?? ''
 const memoryStepBytes = 2 ** 20
 /** The parent has only a few calls in progress, which bounds this. */
 const free: Uint8Array[] = []
+/** An operator can cure these. */
+const refusals = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOENT'])
+let path = ''
 const lent = new Map<ArrayBufferLike, Uint8Array>()
 
 function borrow(bytes: number): Uint8Array {
@@ -30,7 +34,8 @@ function giveBack({ buffer }: Uint8Array): void {
 async function perform(call: Call, body: Uint8Array, allocate: typeof borrow): Promise<unknown> {
   switch (call.kind) {
     case 'open':
-      return process.chdir(call.path)
+      path = call.path
+      return process.chdir(path)
     case 'read':
       return readRange(call.name, call.range, call.isUncached, allocate)
     case 'write':
@@ -55,8 +60,10 @@ function serve({ id, call }: Request, body: Uint8Array): void {
       value instanceof Uint8Array
         ? sendFrame(socket, { id, value: true }, [value], onSent)
         : sendFrame(socket, { id, value }, [], onSent),
-    ({ code = '', message }: NodeJS.ErrnoException) =>
-      sendFrame(socket, { id, failure: { code, message } }, [], onSent),
+    async ({ code = '', message }: NodeJS.ErrnoException) => {
+      const facts = refusals.has(code) ? await accessFactsOf(path) : undefined
+      sendFrame(socket, { id, failure: { code, message, facts } }, [], onSent)
+    },
   )
 }
 

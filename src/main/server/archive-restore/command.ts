@@ -8,6 +8,7 @@ import { randomBytes } from 'node:crypto'
 import { resolve as resolvePath } from 'node:path'
 import { refillPoint } from '../../../archive/restore/refill-point.ts'
 import { keepingPoint, newestPointSafeMs, renewRestoreNote } from '../../../archive/restore/restore-notes.ts'
+import { serverOptionsIn } from '../../../archive/restore/server-options.ts'
 import { sourceName } from '../../../archive/restore/source-job.ts'
 import { choosePoint, passedPoints } from '../../../archive/store/choose-point.ts'
 import { openArchive } from '../../../archive/store/open.ts'
@@ -23,6 +24,7 @@ import { zlibCompressor } from '../../../drivers/archive/compressor.ts'
 import { nodeCrypto } from '../../../drivers/system/crypto.ts'
 import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 import { archiveJobName } from '../../../model/archive/spec.ts'
+import type { ServerOptions } from '../../../model/archive/state.ts'
 import { memberAddresses } from '../../../model/enrollment/machines.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { shortList } from '../../../model/short-list.ts'
@@ -39,9 +41,11 @@ import { certificateOf } from '../child-arguments.ts'
 import { withOwnClient } from '../own-client.ts'
 import { directoryOf, optional } from '../settings.ts'
 import { becomeOwner } from '../../process/owner.ts'
+import { startCommand } from '../steps/start-command.ts'
 import { giveEmptyDisks } from '../systemd/ownership.ts'
 import { loadPoint, type Source } from './load.ts'
-import { choiceLines, damageLines, type Outcome, resultText, startCommand } from './text.ts'
+import { optionsLeft, withOriginalOptions } from './options.ts'
+import { choiceLines, damageLines, type Outcome, resultText } from './text.ts'
 
 /** Runs the meta and storage nodes, without S3 and without jobs, until `signal` aborts. */
 export type RunNodes = (checked: CheckedStart, onReady: () => void, signal: AbortSignal) => Promise<unknown>
@@ -124,14 +128,15 @@ async function finish(
   { state, layout }: CheckedStart,
   source: Source,
   outcome: Outcome,
-  passed: readonly string[],
+  { passed, original }: { readonly passed: readonly string[]; readonly original: ServerOptions | undefined },
 ): Promise<void> {
+  const left = original && optionsLeft(original.options, layout.settings.saved)
   const { id, state: pointState, image, storedMs, affected } = source.point
   const { timeMs, objects, bytes, excluded } = image
   const point = { id, state: pointState, timeMs, storedMs, objects, bytes, excluded }
   start.ready(
-    { restored: true, refilled: source.refillsNow, point, passedPoints: passed, ...outcome },
-    resultText(layout.settings.dir, source, outcome),
+    { restored: true, refilled: source.refillsNow, point, passedPoints: passed, ...outcome, optionsLeft: left ?? null },
+    resultText(layout, source, outcome, left),
   )
   const { missing } = outcome
   if (missing !== undefined) {
@@ -191,18 +196,18 @@ export async function restoreFromArchive(
   if (masterKeys.length === 0)
     throw new StoreError('USAGE', `--from needs the master key: give --master-key-file or ${masterKeyVariable}`)
   // The directory's owner may be unable to read the key file.
-  const values = without(start.values, 'master-key-file')
+  const asked = without(start.values, 'master-key-file')
   await giveEmptyDisks(
     dir,
-    (optional(values, 'disk', listOf) ?? []).map((path) => resolvePath(path)),
+    (optional(asked, 'disk', listOf) ?? []).map((path) => resolvePath(path)),
   )
   becomeOwner(dir)
   await lockDirectory(await followLinks(dir))
-  const checked = await checkStart(values, environment)
+  const checked = await checkStart(asked, environment)
   const begun = checkMachine(checked)
   const ended = new AbortController()
   const signal = AbortSignal.any([stopping, ended.signal])
-  const reporter = new WorkReporter(process.stderr, switchOf(values, 'json'))
+  const reporter = new WorkReporter(process.stderr, switchOf(asked, 'json'))
   const warn = (line: string): void => {
     reporter.end()
     process.stderr.write(`holdfast: ${line}\n`)
@@ -229,9 +234,13 @@ export async function restoreFromArchive(
       warn,
       signal,
     }
+    // The load meets any failure of the store again, and reports it.
+    const original = await serverOptionsIn(archive, point).catch(() => undefined)
+    const check = (values: ConfigValues): Promise<CheckedStart> => checkStart(values, environment)
+    const values = begun === undefined ? await withOriginalOptions(asked, original?.options ?? {}, check, warn) : asked
     const restored = await withKeptPoint(source, async () => {
-      if (begun === undefined) await loadPoint(checked, source)
-      const restart = await checkStart({ ...values, byName: { ...values.byName, restore: 'off' } }, environment)
+      if (begun === undefined) await loadPoint(values === asked ? checked : await check(values), source)
+      const restart = await check({ ...values, byName: { ...values.byName, restore: 'off' } })
       const outcome = await refillMachine(restart, source, runNodes, () => ended.abort()).catch((cause: unknown) => {
         const { code, message } = asStoreError(cause, 'refill the chunks')
         const ways = `To continue, repeat this command, or run "${startCommand(dir)}", which refills while it serves`
@@ -240,7 +249,10 @@ export async function restoreFromArchive(
       return { restart, outcome }
     })
     reporter.end()
-    await finish(start, restored.restart, source, restored.outcome, passedPoints(list, point, wanted))
+    await finish(start, restored.restart, source, restored.outcome, {
+      passed: passedPoints(list, point, wanted),
+      original,
+    })
   } finally {
     reporter.end()
     ended.abort()

@@ -4,12 +4,14 @@ import type { MissingData } from '../../../archive/restore/refill-point.ts'
 import { sourceName } from '../../../archive/restore/source-job.ts'
 import { findDamage } from '../../../archive/store/damaged-points.ts'
 import type { Archive, ListedPoint, PointList } from '../../../archive/types.ts'
-import { shellWord } from '../../../base/shell-word.ts'
 import { plural, showBytes, showName, showTime } from '../../../cli/format.ts'
 import { placeName } from '../../../model/archive/spec.ts'
 import type { JobName } from '../../../model/replication/jobs.ts'
-import { installedDefault } from '../../discovery/candidates.ts'
+import { flagsOf, optionsWhere, restoredGroups } from '../../../server/start/client-options.ts'
+import type { ServerState } from '../../../server/start/state-file.ts'
 import { typedCommand } from '../../process/typed-command.ts'
+import { type Layout, s3Endpoint } from '../child-arguments.ts'
+import { clusterCommand, startLines } from '../steps/start-command.ts'
 import type { Source } from './load.ts'
 
 export interface Outcome {
@@ -67,16 +69,6 @@ export async function damageLines(archive: Archive, { points }: PointList, point
   ]
 }
 
-/** Read before the command becomes the directory's owner. */
-const isBySudo = process.geteuid?.() === 0 || process.env['SUDO_UID'] !== undefined
-
-/** A start as root would leave files that the owner cannot read. */
-export function startCommand(dir: string): string {
-  if (isBySudo && dir === installedDefault) return `sudo ${typedCommand()} server --systemd`
-  const uid = process.geteuid?.() ?? 0
-  return `${isBySudo && uid !== 0 ? `sudo -u '#${uid}' ` : ''}${typedCommand()} server --data ${shellWord(dir)}`
-}
-
 function missingLines({ objects: { count, names } }: MissingData): string[] {
   return [
     'These objects lack data:',
@@ -88,36 +80,46 @@ function missingLines({ objects: { count, names } }: MissingData): string[] {
   ]
 }
 
-function nextSteps(dir: string, { refillsNow, isKeyExported }: Source): string[] {
-  const own = shellWord(dir)
+function nextSteps({ settings: { dir, single } }: Layout, { refillsNow, isKeyExported }: Source): string[] {
   const steps = [
-    ['Check it:', `${typedCommand()} status --dir ${own}`],
-    ['Create a token for further machines, which need empty disks:', `${typedCommand()} token create --dir ${own}`],
+    ['Check it:', `${typedCommand()} status`],
+    [
+      single
+        ? 'To add machines, print a token and the steps:'
+        : 'Create a token for further machines, which need empty disks:',
+      `${typedCommand()} token create`,
+    ],
     !refillsNow && [
       'When they have joined, copy the data from the archive:',
-      `${typedCommand()} archive resume --name ${sourceName} --dir ${own}`,
+      `${typedCommand()} archive resume --name ${sourceName}`,
     ],
     !isKeyExported && [
       "The master key is the point's, which is older than yours. When the data is back, replace it:",
-      `${typedCommand()} master-key rotate NEW-FILE --dir ${own}`,
+      `${typedCommand()} master-key rotate NEW-FILE`,
     ],
-    !isKeyExported && [
-      'Keep the new key outside the cluster:',
-      `${typedCommand()} master-key export FILE --dir ${own}`,
-    ],
+    !isKeyExported && ['Keep the new key outside the cluster:', `${typedCommand()} master-key export FILE`],
     [
       'Unless this is a trial, stop the original. When you have checked the data, resume the alerts, the archive and all else:',
-      `${typedCommand()} takeover --yes --dir ${own}`,
+      `${typedCommand()} takeover --yes`,
     ],
   ].filter((step) => step !== false)
-  return [
-    'Start this machine:',
-    `  ${startCommand(dir)}`,
-    ...steps.flatMap(([text = '', command]) => [text, `  ${command}`]),
-  ]
+  return steps.flatMap(([text = '', command = '']) => [text, `  ${clusterCommand(command, dir)}`])
 }
 
-export function resultText(dir: string, source: Source, outcome: Outcome): string {
+function optionLine(layout: Layout, isRecorded: boolean): string {
+  const flags = flagsOf(optionsWhere(layout.settings.saved, (name) => restoredGroups.flat().includes(name))).join(' ')
+  const serves = `It will serve S3 at ${s3Endpoint(layout)}${flags && `, and remembers ${flags}`}.`
+  if (isRecorded) return serves
+  return `${serves} This point does not record the original's options. If clients need others, such as --s3-tls off, --s3-port or --s3-name, add them to the start.`
+}
+
+/** `left` is undefined if the point records no options. */
+export function resultText(
+  layout: Layout,
+  source: Source,
+  outcome: Outcome,
+  left: ServerState['options'] | undefined,
+): string {
   const { point, access, refillsNow } = source
   const { replicas, pausedJobs, missing } = outcome
   const { excluded } = point.image
@@ -130,7 +132,9 @@ export function resultText(dir: string, source: Source, outcome: Outcome): strin
     ...(excluded.length === 0 ? [] : [`These buckets were left out, and are empty: ${excluded.join(', ')}`]),
     ...(jobs === '' ? [] : [`These jobs are paused, because their other side may have newer data: ${jobs}`]),
     'Until the takeover it sends no alerts and makes no points, and nothing expires.',
+    optionLine(layout, left !== undefined),
     '',
-    ...nextSteps(dir, source),
+    ...startLines(layout.settings.dir, left ?? {}),
+    ...nextSteps(layout, source),
   ].join('\n')
 }

@@ -5,6 +5,7 @@ import { isAbsolute } from 'node:path'
 import type { ConfigValues } from '../../../config/values.ts'
 import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import { isLoopbackHost } from '../../../model/address.ts'
+import { optionsWhere, withoutAdvertise } from '../../../server/start/client-options.ts'
 import type { ServerState } from '../../../server/start/state-file.ts'
 import { readCopy } from '../../../server/start/state-on-disks.ts'
 import { addressesOf, choosePlace, keepPlace } from '../addresses.ts'
@@ -14,6 +15,11 @@ import type { Layout } from '../child-arguments.ts'
 import { serverSettings } from '../settings.ts'
 
 type Options = ServerState['options']
+
+export interface RestoredLayout extends Layout {
+  /** The former options that the machine no longer has. */
+  readonly left?: Options
+}
 
 /** The disks may be in another machine now. The restored record says where the old one was. */
 const placeOptions = ['disk', 'advertise', 'machine', 'zone']
@@ -32,16 +38,10 @@ function usable(options: Options, warn: (line: string) => void): Options {
   return Object.fromEntries(entries.filter(([name]) => !lost.some(([other]) => groupOf(other) === groupOf(name))))
 }
 
-async function formerOptions(
-  checked: CheckedStart,
-  own: MachineRecord | undefined,
-  warn: (line: string) => void,
-): Promise<Options> {
-  const { state, disks, disksEnv } = checked
-  if (Object.keys(state.current.options).length > 0) return state.current.options
+async function optionsOnDisks({ disks, disksEnv }: CheckedStart, own: MachineRecord | undefined): Promise<Options> {
   const copies = await Promise.all(disks.map(({ path }) => readCopy(disksEnv, path).catch(() => undefined)))
   const [newest] = copies.flatMap((copy) => copy ?? []).sort((a, b) => (b.revision ?? 0) - (a.revision ?? 0))
-  if (newest !== undefined) return usable(newest.options, warn)
+  if (newest !== undefined) return withoutAdvertise(newest.options)
   // Release 0.4 left no copy. Only a single process has its nodes on loopback and S3 under further names.
   return own !== undefined && isLoopbackHost(own.host) && own.s3Names.length > 0 ? { single: 'on' } : {}
 }
@@ -52,13 +52,16 @@ export async function restoredLayout(
   values: ConfigValues,
   own: MachineRecord | undefined,
   warn: (line: string) => void,
-): Promise<Layout> {
+): Promise<RestoredLayout> {
   if (checked.before !== undefined) return checked.layout
-  const given = serverSettings(values, await formerOptions(checked, own, warn))
+  const { options } = checked.state.current
+  const former = Object.keys(options).length > 0 ? undefined : await optionsOnDisks(checked, own)
+  const given = serverSettings(values, former === undefined ? options : usable(former, warn))
   const kept = own && (await keepPlace({ ...given, name: own.name }, values, own, undefined))
   const { settings, place } = kept ?? { settings: given, place: await choosePlace(given) }
   const addresses = addressesOf(settings, place)
   await checkPorts(addresses, { meta: true, storage: own?.storageIds.length ?? 1, waitMs: 0 })
   await checkReachable(addresses)
-  return { settings, addresses }
+  const left = optionsWhere(former ?? {}, (name) => !placeOptions.includes(name) && !(name in settings.saved))
+  return { settings, addresses, left }
 }

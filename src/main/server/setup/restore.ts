@@ -1,11 +1,10 @@
 /** `holdfast server --restore`: makes this machine the only member of its cluster. The decisions are in server/restore. */
 
 import { randomBytes } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { plural, showSeconds, showTime } from '../../../cli/format.ts'
-import { shellWord } from '../../../base/shell-word.ts'
 import { masterKeyVariable } from '../../../config/secrets.ts'
 import { switchOf, textOf } from '../../../config/values.ts'
 import { openingKeys } from '../../../core/meta/keys/uses.ts'
@@ -39,9 +38,10 @@ import { type CheckedStart, checkStart } from '../checks/start.ts'
 import { type Layout, metaDirectory } from '../child-arguments.ts'
 import { MetaMember, metaIdentityIn } from '../meta-member.ts'
 import { directoryOf } from '../settings.ts'
+import { clusterCommand, ownerLines, startLines } from '../steps/start-command.ts'
 import { joinOwnCluster } from './first-member.ts'
 import { setupOf } from './join.ts'
-import { restoredLayout } from './restore-layout.ts'
+import { type RestoredLayout, restoredLayout } from './restore-layout.ts'
 import { pauseServer } from './restore-pause.ts'
 import { WorkReporter } from '../../../cli/tasks/work.ts'
 
@@ -139,17 +139,33 @@ function resultLines(dir: string, restored: RestoredMachine): string[] {
   ]
 }
 
-function textOfResult(dir: string, restored: RestoredMachine | undefined, isPaused: boolean): string {
+function textOfResult(
+  { settings: { dir, disks }, left }: RestoredLayout,
+  restored: RestoredMachine | undefined,
+  isPaused: boolean,
+): string {
+  const takeover = clusterCommand(`${typedCommand()} takeover --yes`, dir)
   const others = restored?.isChosen
     ? 'The others follow by themselves, now or at their next start'
     : 'Start the others, if they are stopped'
   return [
     ...(restored === undefined ? ['finished the interrupted restore'] : resultLines(dir, restored)),
-    `${isPaused ? 'The server of this machine starts again by itself' : 'Start this machine as before'}. ${others}.`,
+    ...(isPaused
+      ? ['The server of this machine starts again by itself.']
+      : [...ownerLines(dir, disks), ...startLines(dir, left ?? {})]),
+    `${others}.`,
     'A machine that lost its data directory needs --join with a new token.',
     'Deletes are held, and the alerts, the address, the archive and other jobs may be suspended.',
-    `Unless this is a trial: when all machines run, "${typedCommand()} takeover --yes --dir ${shellWord(dir)}" resumes them, and names what is left to decide.`,
+    `Unless this is a trial: when all machines run, "${takeover}" resumes them, and names what is left to decide.`,
   ].join('\n')
+}
+
+/** Root goes on as the owner of this path. The package has made an empty data directory for the owner of the disks. */
+function ownedPath({ layout: { settings }, disks }: CheckedStart): string {
+  const ownerOf = (path: string): number | undefined => statSync(path, { throwIfNoEntry: false })?.uid
+  const [security, used] = [join(settings.dir, 'security'), disks.filter(({ state }) => state === 'used')]
+  const isOwnerOfDisks = used.length > 0 && used.every(({ path }) => ownerOf(path) === ownerOf(settings.dir))
+  return !existsSync(security) && isOwnerOfDisks ? settings.dir : security
 }
 
 /** Repeating the command finishes an interrupted restore. Throws DATA_LOST after a restore that has left changes behind. */
@@ -163,7 +179,7 @@ export async function restoreCluster(start: Start, environment: NodeJS.ProcessEn
   await makeRoomToStart(dir)
   const checked = await checkStart(values, environment)
   if (checked.state.current.unfinished === 'archive') throw interrupted(dir, 'archive')
-  becomeOwner(join(dir, 'security'))
+  becomeOwner(ownedPath(checked))
   checkDisks(checked)
   // After a rotation, either the given key or the machine's own may be the newer one.
   const masterKeys = [...checked.masterKeys, ...new MachineFiles(enrollmentEnv(dir)).readMasterKeys()]
@@ -172,7 +188,7 @@ export async function restoreCluster(start: Start, environment: NodeJS.ProcessEn
     const problem = `--restore needs the master key: give --master-key-file or ${masterKeyVariable}`
     throw new StoreError('USAGE', `${problem}. ${ifLost}`)
   }
-  let layout: Promise<Layout> | undefined
+  let layout: Promise<RestoredLayout> | undefined
   const layoutOf: Restore['layoutOf'] = (own) =>
     (layout ??= restoredLayout(checked, values, own, (line) => start.warn(line)))
   const restore = { start, checked, masterKeys, layoutOf }
@@ -184,6 +200,9 @@ export async function restoreCluster(start: Start, environment: NodeJS.ProcessEn
     incarnation: restored.clusterIncarnation,
     createdMs: restored.backup.createdMs,
   }
-  start.ready({ restored: true, ...restored, ...aliases }, textOfResult(dir, restored, isPaused))
+  start.ready(
+    { restored: true, ...restored, ...aliases },
+    textOfResult((await layout) ?? checked.layout, restored, isPaused),
+  )
   if (restored !== undefined && restored.gaps.length > 0) throw incompleteRestore(restored.gaps)
 }

@@ -32,13 +32,14 @@ import { checkRestoreFlags, directoryOf, type ServerSettings, serverSettings } f
 import { variablesLeftInShell } from '../setup/minio-variables.ts'
 import { openSavedState } from '../state-files.ts'
 import { withDiskReport } from './disk-report.ts'
+import { emptyDirectoryError } from './empty-directory.ts'
 import { nextSteps } from './next-steps.ts'
 import { entriesOf, giveTo, planOwnership } from './ownership.ts'
 import { checkSandbox, link, needsLink } from './paths.ts'
 import { checkRunningServer } from './restart-check.ts'
 import type { SetupRequest } from './setup-socket.ts'
 import { type Ready, startUnit } from './start-unit.ts'
-import { checkSystem, runProgram, serverUnit, serviceOwner, unitPid } from './system.ts'
+import { checkSystem, isUnitEnabled, runProgram, serverUnit, serviceOwner, unitPid } from './system.ts'
 import { allowLink, installUnits } from './units.ts'
 
 interface Setup {
@@ -106,7 +107,7 @@ async function prepare({ start, settings, state, installed }: Setup): Promise<nu
     throw new StoreError('LOCKED', `"holdfast server" runs in ${dir} as process ${last?.pid}: stop it first`)
   const isLinked = await needsLink(installed, dir)
   if (settings.start === undefined && entriesOf(dir).length === 0)
-    throw new StoreError('USAGE', `${dir} is empty: check that it is mounted, or give --init, --join or another --data`)
+    throw await emptyDirectoryError(dir, installed, disks)
   const nearby = await followLinks(clusterDirDefault)
   if (existsSync(nearby) && nearby !== (await followLinks(dir)))
     start.warn(`commands in this directory use the cluster in ${nearby}, and not this server: move that away`)
@@ -172,7 +173,7 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   const settings = serverSettings(values, state.current.options, Boolean(start.environment[tokenVariable]))
   const setup = { start, settings, state, installed }
   const request = await requestOf(setup, surroundings)
-  const wasEnabled = existsSync(`/etc/systemd/system/multi-user.target.wants/${serverUnit}.service`)
+  const wasEnabled = isUnitEnabled()
   const uid = await prepare(setup).catch((error: unknown) => {
     throw isStoreError(error) ? error : ioError('prepare', 'this machine', error)
   })

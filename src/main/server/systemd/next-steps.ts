@@ -4,6 +4,7 @@ import { statSync } from 'node:fs'
 import { shellWord } from '../../../base/shell-word.ts'
 import { dayMs } from '../../../config/options/option.ts'
 import { defaultPorts, hostOf, isLoopbackHost } from '../../../model/address.ts'
+import { flagsOf, sharedOptionsOf } from '../../../server/start/client-options.ts'
 import { readToken } from '../../enrollment/token-file.ts'
 import type { ClusterFile } from '../../local/cluster-file.ts'
 import type { ServerSettings } from '../settings.ts'
@@ -19,15 +20,14 @@ function firstToken(dir: string): string | undefined {
   }
 }
 
-function joinLines({ dir, saved, disks, s3Tls }: ServerSettings, address: string, isTerminal: boolean): string[] {
+function joinLines({ dir, saved, disks }: ServerSettings, address: string, isTerminal: boolean): string[] {
   const flags = ['--join', address.replace(new RegExp(`:${defaultPorts.meta}$`), ''), '--systemd']
   if (saved['disk'] !== undefined) flags.push('--disk', ...disks)
-  if (!s3Tls) flags.push('--s3-tls', 'off')
   // Other output may go to a log, as that of cloud-init does.
   const token = isTerminal ? firstToken(dir) : undefined
   return [
     'Next, on each further machine:',
-    `  sudo holdfast server ${flags.map(shellWord).join(' ')}`,
+    `  sudo holdfast server ${[...flags.map(shellWord), ...flagsOf(sharedOptionsOf(saved))].join(' ')}`,
     ...(token === undefined
       ? ['It asks for a token. To print one, run here:', '  sudo holdfast token create']
       : ['It asks for this token, which gives full control and lasts 24 hours:', `  ${token}`]),

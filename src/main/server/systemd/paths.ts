@@ -25,6 +25,17 @@ export function checkSandbox(all: readonly string[], claimed: readonly string[])
   }
 }
 
+/** True if the package is installed, its unit has no cluster yet, and it can use `dir`. */
+export function canAdopt(installed: string, dir: string): boolean {
+  if (temporary.test(dir) || protectedTree.test(dir)) return false
+  try {
+    return existsSync(installed) && entriesOf(installed).length === 0
+  } catch {
+    // This user may not read it.
+    return false
+  }
+}
+
 function isLink(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true
 }

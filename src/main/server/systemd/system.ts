@@ -1,6 +1,7 @@
 /** The programs of the operating system that `holdfast server --systemd` runs. */
 
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { StoreError } from '../../../model/errors.ts'
 
 export const serverUnit = 'holdfast-server'
@@ -22,6 +23,10 @@ export function runProgram(program: string, ...args: readonly string[]): Promise
       reject(new StoreError('IO', `"${[program, ...args].join(' ')}" failed: ${why}`, { cause }))
     })
   })
+}
+
+export function isUnitEnabled(): boolean {
+  return existsSync(`/etc/systemd/system/multi-user.target.wants/${serverUnit}.service`)
 }
 
 /** 0 while the unit does not run. */

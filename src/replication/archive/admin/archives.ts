@@ -1,6 +1,6 @@
 /** Implements `archivesOf(store)`, which the commands of `holdfast archive` use too. */
 
-import { parsedObject } from '../../../model/archive/spec.ts'
+import { archiveCommand, parsedObject } from '../../../model/archive/spec.ts'
 import { archiveNotes, archiveStateOf } from '../../../model/archive/state.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
@@ -42,7 +42,10 @@ export async function checkRemoval({ store, signal }: Operator, job: Job): Promi
   const reader = jobs.find((one) => one.kind === 'archive-get' && !one.paused && sourceOf(one) === job.name)
   if (reader !== undefined) {
     const why = `"archive get" still reads archive ${quote(job.name)} for ${quote(reader.name)}`
-    throw new StoreError('CONDITION_FAILED', `${why}: wait, or end it with "holdfast archive get --cancel NEW"`)
+    throw new StoreError(
+      'CONDITION_FAILED',
+      `${why}: wait, or end it with "holdfast archive get --cancel ${reader.name}"`,
+    )
   }
   const isSource = 'restoredPoint' in (parsedObject(job.spec) ?? {})
   if (isSource && (await store.chunks.refill.list({ from: 0, scans: false, signal })).awaitedBytes > 0) {
@@ -98,7 +101,7 @@ export function createArchives(store: Store, loadEnv: () => Promise<S3Env>): Arc
         return (await requestTask(operator, job, 'rehearsal'))?.rehearsal ?? null
       throw new StoreError(
         'CONDITION_FAILED',
-        `archive ${quote(job.name)} has no point yet: run "holdfast archive run --wait"`,
+        `archive ${quote(job.name)} has no point yet: run ${archiveCommand('run --wait', job.name)}`,
       )
     }),
     prune: (options) =>

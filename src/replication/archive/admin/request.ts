@@ -1,7 +1,7 @@
 /** Asks the archiver to run a task, and waits for the result. Both are in the job, so they outlive elections and restarts. */
 
 import { isDirectory } from '../../../model/archive/place.ts'
-import { archiveSpecOf, type ArchiveTask } from '../../../model/archive/spec.ts'
+import { archiveCommand, archiveSpecOf, type ArchiveTask } from '../../../model/archive/spec.ts'
 import { type ArchiveState, archiveStateOf } from '../../../model/archive/state.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
@@ -19,7 +19,7 @@ const attemptsMax = 3
 
 function requireActive({ name, paused }: Job): void {
   if (paused)
-    throw new StoreError('CONDITION_FAILED', `archive ${quote(name)} is paused: run "holdfast archive resume"`)
+    throw new StoreError('CONDITION_FAILED', `archive ${quote(name)} is paused: run ${archiveCommand('resume', name)}`)
 }
 
 export const unheldAdvice =

@@ -77,12 +77,12 @@ export async function probeDirectory(
 ): Promise<TestedDirectory> {
   const { use, writer } = probe
   const { path, id: wanted } = probe.place
-  const directory = await env.directories.open(path, signal)
+  const adds = use === 'write' || use === 'check'
+  const directory = await env.directories.open(path, signal, adds)
   // All steps use the directory that was checked, whatever is mounted meanwhile.
   const same = { ...env, directories: { ...env.directories, open: async () => directory } }
   const filesAt = (place: DirectoryPlace): ArchiveFiles => directoryArchiveFiles(same, place, signal, true)
   const found = await identify(directory, path)
-  const adds = use === 'write' || use === 'check'
   if (found === undefined && !adds) throw noArchiveIn(path)
   if (wanted !== undefined && found?.id !== wanted) throw absence(`${path} holds another archive`)
   if (found !== undefined && use === 'read') return { place: found, ...(await signsOfUse(filesAt(found), writer)) }

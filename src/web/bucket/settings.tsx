@@ -83,7 +83,9 @@ function General({ details, mayEdit, reload }: GeneralProps): VNode {
     )
   const minioState = config.minioCompatible ? 'off' : 'on'
   const elsewhere: readonly string[] = useRights().may('Monitor') ? [...hidden, 'notifications'] : hidden
-  const facts = describeSettings(details).filter(([name]) => name in general && !elsewhere.includes(general[name] ?? ''))
+  const facts = describeSettings(details).filter(
+    ([name]) => name in general && !elsewhere.includes(general[name] ?? ''),
+  )
   return (
     <Panel title="General" wide>
       <dl class="facts">

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { serveConsole } from '../../../src/main/commands/console.ts'
-import { contents, weekMs } from '../../sdk/rewind/kit.ts'
+import { contents, mark, weekMs } from '../../sdk/rewind/kit.ts'
 import { aBrowser, checkPage } from '../../support/browser.ts'
 import { ConsoleUser } from '../../support/console-user.ts'
 import { freePort } from '../../support/processes.ts'
@@ -124,6 +124,17 @@ requires(aBrowser).describe('long: undo in the console', () => {
     await user.page.getByRole('link', { name: 'restored', exact: true }).waitFor()
     await checkPage(user.page, 'Removed buckets')
     expect(await contents(kit.store, 'restored')).to.deep.equal({ a: 'good', 'd/b': 'good' })
+  })
+
+  it('names what a plan by time leaves out', async () => {
+    const at = new Date(await mark(kit.store, bucket)).toISOString()
+    await put('good', hostile)
+    await remove(hostile)
+    await user.visit(`${server.url}#/objects/${bucket}`)
+    await user.press(`Revert to a time: ${bucket}`)
+    await user.field('Time').fill(at)
+    await user.submit()
+    await user.sees(`${hostile} left out: written and deleted since, so use Undo`)
   })
 
   it('says before a delete whether undo keeps it, and turns undo off only after a count', async () => {

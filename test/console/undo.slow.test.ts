@@ -3,7 +3,6 @@
 import { expect } from 'chai'
 import type {
   AddedWebhook,
-  BurstList,
   DeletedPage,
   RemovedBuckets,
   RewindAnswer,
@@ -12,6 +11,7 @@ import type {
   WebhookEntry,
 } from '../../src/console/objects/protocol.ts'
 import { arnOf } from '../../src/model/replication/webhooks.ts'
+import type { BurstList } from '../../src/sdk/undo/restore-types.ts'
 import { contents, weekMs } from '../sdk/rewind/kit.ts'
 import { LoginKit } from '../support/console.ts'
 import { askConsole } from '../support/console-requests.ts'

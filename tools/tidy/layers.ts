@@ -106,6 +106,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'cli/endpoint/rows.ts',
       'cli/data/rewind/totals.ts',
       'sdk/rewind/types.ts',
+      'sdk/undo/restore-types.ts',
       'cli/format.ts',
       'model/disks/space.ts',
       'cli/tasks/task-rows.ts',

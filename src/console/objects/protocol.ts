@@ -4,10 +4,9 @@ import type { WebhookEntry } from '../../replication/webhook/manage.ts'
 import type { RewindStep } from '../../sdk/rewind/types.ts'
 import type { ExpiryPreview } from '../../sdk/api/bucket-types.ts'
 import type { Tags } from '../../sdk/api/object-types.ts'
-import type { Burst, BurstList } from '../../sdk/undo/restore-types.ts'
 import type { BucketUndo, UndoChanged, UndoList } from '../../sdk/undo/types.ts'
 
-export type { Burst, BurstList, UndoChanged, WebhookEntry }
+export type { UndoChanged, WebhookEntry }
 
 /** The most objects and folders that one selection names. */
 export const selectedMax = 1000

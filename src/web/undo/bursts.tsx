@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { useId, useState } from 'preact/hooks'
 import { showName, showTime } from '../../cli/format.ts'
-import type { Burst, BurstList } from '../../console/objects/protocol.ts'
+import type { Burst, BurstList } from '../../sdk/undo/restore-types.ts'
 import { showAgo, showCount } from '../labels.tsx'
 
 /** The latest are shown at first, and as many of the largest, which a busy bucket would otherwise bury. */

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { showName, showTime } from '../../cli/format.ts'
-import type { BurstList } from '../../console/objects/protocol.ts'
+import type { BurstList } from '../../sdk/undo/restore-types.ts'
 import { useQuery, withQuery } from '../api.ts'
 import { ErrorNote } from '../labels.tsx'
 import { Dialog, Entry, type Step } from '../manage/forms.tsx'

@@ -63,9 +63,9 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
   const points = [...growth.filter(({ atMs }) => atMs < statusMs), { atMs: statusMs, bytes }]
   const room = roomOf(status)
   const forecast = showForecast(space ?? {})
-  const saved = erasure === null ? '' : `Erasure coding saves ${showBytes(erasure.savedBytes)}.`
+  const saved = erasure === null ? '' : `; erasure coding saves ${showBytes(erasure.savedBytes)}`
   return (
-    <Panel title="Capacity" note={`${showCount(objects)} ${objects === 1 ? 'object' : 'objects'}`}>
+    <Panel title="Capacity" note={`${showCount(objects)} ${objects === 1 ? 'object' : 'objects'}${saved}`}>
       {capacity === null ? (
         <p class="headline">No disk has reported yet</p>
       ) : (
@@ -81,9 +81,7 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
           <SpaceBar capacity={capacity} space={space} />
           {space?.usable && (
             <Details summary="What usable means">
-              <p>
-                There is room for {showUsable(space.usable)}. A replica is one copy. {saved}
-              </p>
+              <p>There is room for {showUsable(space.usable)}. A replica is one copy.</p>
             </Details>
           )}
         </>

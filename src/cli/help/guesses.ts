@@ -57,7 +57,7 @@ export function unknownCommand(parent: Command, word: string, topics: readonly s
 
 /** What `backup` and `restore` do not do, although their names suggest it. */
 export const metadataOnly = {
-  backup: 'backup saves only metadata, and no objects: "holdfast archive add" keeps copies of the data',
+  backup: 'backup saves only metadata, and no objects: "holdfast archive add --to DIR" keeps copies of the data',
   restore:
-    'restore rebuilds only metadata: "holdfast undo BUCKET" brings back deleted objects, and "holdfast archive get" those of an archive',
+    'restore rebuilds only metadata: "holdfast undo BUCKET" brings back deleted objects, and "holdfast archive get latest BUCKET --into NEW" those of an archive',
 } as const

@@ -97,7 +97,7 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
     .addHelpText(
       'after',
       examples('holdfast backup /backups/meta.hfb', 'holdfast backup --verify /backups/meta.hfb') +
-        '\n\nA backup holds object names and chunk locations.\nIt holds no object data: "holdfast archive add" keeps copies of that.\nExit codes of --verify: 0 intact, 6 damaged or not a backup.',
+        '\n\nA backup holds object names and chunk locations.\nIt holds no object data: use "holdfast archive add --to DIR" for that.\nExit codes of --verify: 0 intact, 6 damaged or not a backup.',
     )
     .action(async (file: string, flags: CommonOptions & { verify?: boolean; overwrite?: boolean; keep?: string }) => {
       if (flags.verify !== true) {

@@ -58,9 +58,10 @@ describe('a guessed command', () => {
     const said = async (line: string): Promise<string> => (await runOnFake(cluster, line.split(' '))).out
     expect(await said('bucket create guessed')).to.equal('made bucket guessed\n')
     for (const line of ['bucket ls', 'bucket list', 'list']) expect(await said(line), line).to.include('guessed')
-    const usages = { rewind: 'revert', undelete: 'undo', mkdir: 'mb', 'user create': 'user add', 'help upload': 'put' }
+    const usages = { rewind: 'revert', undelete: 'undo', mkdir: 'mb', 'user create': 'user add' }
     for (const [line, name] of Object.entries(usages))
       expect((await run(`${line} --help`)).out, line).to.include(`Usage: holdfast ${name}`)
+    expect((await run('help upload')).out).to.include('Usage: holdfast put')
   })
 
   it('otherwise names the command, and runs nothing', async () => {
@@ -72,7 +73,7 @@ describe('a guessed command', () => {
       'bucket delete photos': /holdfast rb/,
       'delete photos/a': /holdfast rm/,
       's3 ls': /"holdfast ls"/,
-      'admin user add': /"holdfast user add"/,
+      'admin user add': /"holdfast user add NAME"/,
       'archive restore': /holdfast archive get/,
       'user delete ann': /did you mean rm\?/,
       'key rm HF1': /did you mean revoke\?/,

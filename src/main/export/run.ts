@@ -48,11 +48,6 @@ async function exportAll(wanted: readonly string[], flags: ExportFlags, session:
   defer(() => rm(scratch, { recursive: true, force: true }))
 
   const atMs = (earlier?.at === at ? earlier?.atMs : undefined) ?? asked?.atMs
-  if (asked !== undefined && atMs !== undefined) {
-    const reading =
-      atMs === asked.atMs ? asked : { reading: `the first run read ${quote(at ?? '')} as ${exactDate(atMs)}` }
-    tellReading(surroundings, reading, flags.json === true)
-  }
   const env = await exportEnv(signal, reporter.count)
   const metadata = await source.open({ env, signal, stores: scratchStores(scratch), wanted, atMs, defer })
   const { origin, ranges } = metadata
@@ -64,6 +59,12 @@ async function exportAll(wanted: readonly string[], flags: ExportFlags, session:
     if (line !== undefined && flags.json !== true) surroundings.stdout.write(`${line}\n`)
     for (const warning of metadata.warnings().slice(warned)) warn(surroundings, showName(warning))
     warned = metadata.warnings().length
+  }
+  if (asked !== undefined && atMs !== undefined) {
+    const reading =
+      atMs === asked.atMs ? asked : { reading: `the first run read ${quote(at ?? '')} as ${exactDate(atMs)}` }
+    reporter.end()
+    tellReading(surroundings, reading, flags.json === true)
   }
   tell(originLine(origin))
 

@@ -52,13 +52,8 @@ const commandOfFolder: Readonly<Record<string, string>> = {
   'src/console/': 'console',
 }
 
-/** Source whose messages may leave out a command's arguments. */
-const namesOnly = [
-  // The replies of the state machine must stay as they were released.
-  'src/core/meta/',
-  // It answers a guessed command with the right name.
-  'src/cli/help/other-names.ts',
-]
+/** The replies of the state machine must stay as they were released, so its messages may leave out arguments. */
+const frozenMessages = 'src/core/meta/'
 
 function filesIn(folder: string): string[] {
   const entries = readdirSync(folder, { recursive: true, withFileTypes: true })
@@ -87,10 +82,10 @@ describe('commands in messages, pages and deployment files', () => {
   function problemsOf(mentions: readonly Mention[]): string[] {
     const problems = mentions.flatMap((mention) => {
       const [, only] = Object.entries(commandOfFolder).find(([start]) => mention.place.startsWith(start)) ?? []
-      const isName = mention.kind !== 'flag' && namesOnly.some((start) => mention.place.startsWith(start))
+      const isFrozen = mention.kind !== 'flag' && mention.place.startsWith(frozenMessages)
       const problem = isForeign(mention)
         ? undefined
-        : parser.problemOf(isName ? { ...mention, kind: 'name' } : mention, only)
+        : parser.problemOf(isFrozen ? { ...mention, kind: 'name' } : mention, only)
       return problem === undefined ? [] : [`${mention.place}: ${mention.words.join(' ')}: ${problem}`]
     })
     return [...new Set(problems)]

@@ -55,6 +55,11 @@ describe('sim: claims', function () {
     expect(steps).to.match(/revert kept\/; 1 tests of wrong overwrites$/)
   })
 
+  it('undoes a burst from the list while a dead disk waits for room', async () => {
+    const steps = await run('mistakes that undo lists', { roomMiB: 14 }, 'disk')
+    expect(steps).to.match(/1 mistakes chosen from the list, 1 tests of mistakes that undo lists$/)
+  })
+
   it('gets an error from an export whose journal is old or damaged', async () => {
     expect(await run('bare disks')).to.match(/; 2 commands that admitted a loss, 1 tests of bare disks$/)
   })

@@ -95,4 +95,12 @@ export const claims: readonly Claim[] = [
     isHarmless: true,
     test: wrongDeleteThenPuts,
   },
+  {
+    loss: 'mistakes that undo lists',
+    needs: 'revert',
+    promise: line('a wrong delete'),
+    isHarmless: true,
+    test: (trial) =>
+      trial.random.pick([wrongDelete, wrongOverwrite, wrongDeleteThenPuts])({ ...trial, prefersUndo: true }),
+  },
 ]

@@ -42,7 +42,7 @@ export class Judge {
       if (!hasSucceeded) count('commands that admitted a loss')
       return hasSucceeded
     }
-    await claim.test({ testbed, bucket, random, status, promise, judge })
+    await claim.test({ testbed, bucket, random, status, promise, count, judge })
     count(`tests of ${claim.loss}${promise === undefined ? ' without a promise' : ''}`)
   }
 }

@@ -47,6 +47,8 @@ async function commitAndRevert(trial: Trial, mistake: Mistake): Promise<void> {
   const prefix = random.chance(0.5) ? '' : random.pick(folders)
   const keys = Object.keys(before).filter((key) => key.startsWith(prefix))
   if (keys.length === 0) return
+  // The work before it would be part of its burst.
+  if (trial.prefersUndo) await testbed.sleep(2000)
   const beforeMs = await timeBefore(store, bucket.name)
   const startedMs = testbed.nowMs()
   await mistake.commit(keys)
@@ -55,7 +57,8 @@ async function commitAndRevert(trial: Trial, mistake: Mistake): Promise<void> {
   await delay(trial)
   // An earlier time is that of an earlier mistake.
   const atMs = Math.max(beforeMs, await advisedTime(store, bucket.name))
-  const undo = isOneBurst && beforeMs % 2 === 0 ? await undoBursts(store, bucket.name, prefix, beforeMs) : undefined
+  const undo = trial.prefersUndo && isOneBurst ? await undoBursts(store, bucket.name, prefix, beforeMs) : undefined
+  if (undo) trial.count('mistakes chosen from the list')
   const failure = await bucket.change(before, undo ?? (() => testbed.revert(bucket.name, prefix, atMs)))
   if (failure !== undefined) await bucket.accept()
   const horizonMs = (await store.admin.undo.get(bucket.name)).buckets[0]?.horizonMs ?? 0

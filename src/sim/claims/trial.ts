@@ -14,6 +14,9 @@ export interface Trial {
   readonly status: ClusterStatus
   /** What it says of this loss. Undefined if it promises nothing. */
   readonly promise: string | undefined
+  /** The user chooses from the list of `holdfast undo`, if that tells the mistake from earlier work. */
+  readonly prefersUndo?: true
+  count(event: string): void
   /** `judgeResult`, with a count of the outcome. */
   judge(result: CommandResult, promise: string | undefined): Promise<boolean>
 }

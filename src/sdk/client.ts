@@ -149,6 +149,10 @@ function busyLinkOf(relay: RelayDeps, options: ClientOptions, { domains }: Place
   return { ...relay, isLocal, pace: new ReadPace(relay.clock), isFull: options.isLinkFull }
 }
 
+function historyCalls(deps: Parameters<typeof createUndo>[0], store: () => Store): Pick<Store, 'rewind' | 'undo'> {
+  return { rewind: new Rewinder(deps, store), undo: createUndo(deps, store) }
+}
+
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
 export function createClient(ports: Env, options: ClientOptions, tuning?: Partial<VolumeTuning>): Store {
   checkAddresses(options.meta)
@@ -232,8 +236,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     ...batchCalls(env, meta, () => store, options),
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
-    rewind: new Rewinder(upload, () => store),
-    undo: createUndo(upload, () => store),
+    ...historyCalls(upload, () => store),
     replica: createReplica(deps),
     volumes: volumes.volumes,
     erasure: createErasure(env, meta, upload.version),

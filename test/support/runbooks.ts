@@ -66,6 +66,8 @@ export const runbooks: readonly Runbook[] = [
   ['defaults set --encryption * --minio-compatible *', { by: 'test/real/server-applications.test.ts' }],
   ['defaults set --virtual-host on', { by: 'test/real/server-applications.test.ts' }],
   ['defaults set --undo *', { by: 'test/cli/undo/period.test.ts' }],
+  ['undo', { args: 'undo' }],
+  ['undo **', { by: 'test/cli/undo/undo.test.ts' }],
   ['erase **', { by: 'test/cli/undo/erase.test.ts' }],
   ['defaults set --lower-replicas', { by: 'test/real/one-disk.test.ts' }],
   ['gateway forget', { by: 'test/long/endpoint/gateway-status.test.ts' }],

@@ -148,7 +148,7 @@ function withId(call: Invocation, { found }: Offer, id: string): Found {
 
 function printOffer(call: Invocation, offer: Offer, asks: boolean): void {
   const { found, omitted, timeMs, horizonMs } = offer
-  const bursts = found.map(({ scope, burst: { except: _, ...burst } }) => ({ ...burst, removedMs: scope.removedMs }))
+  const bursts = found.map(({ scope, burst }) => ({ ...burst, except: undefined, removedMs: scope.removedMs }))
   const text = found.length === 0 ? nothingKept(call, horizonMs) : showBursts(offer)
   call.run.result({ bursts, omitted, timeMs, horizonMs }, text)
   if (found.length > 0 && horizonMs !== 0) say(call, `Undo reaches back to ${showTime(horizonMs)} UTC.`)

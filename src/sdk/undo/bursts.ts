@@ -10,7 +10,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import type { KeyChange } from './changes.ts'
 import type { Burst, ChangeRange } from './restore-types.ts'
 import { findSteadyRuns, steadySlotsMin } from './steady.ts'
-import { addSlot, byTime, commonFolder, folderOf, levelOf, type Slot, type Timeline } from './timeline.ts'
+import { addSlot, byTime, commonFolder, folderOf, levelOf, lifetimeOf, type Slot, type Timeline } from './timeline.ts'
 
 /** Changes that are this close always belong together, unless the later ones take away what the earlier ones wrote. */
 const closeMs = 1000
@@ -75,9 +75,16 @@ function joined(slots: readonly Slot[]): Slot[][] {
   return groups
 }
 
-function isInRange({ kind, timeMs, version: { key } }: KeyChange, range: ChangeRange): boolean {
-  if (kind !== range.kind || timeMs < range.firstMs || timeMs > range.lastMs) return false
+function isInRange(change: KeyChange, range: ChangeRange): boolean {
+  const [{ kind, timeMs }, { key }] = [change, change.version]
+  if (kind !== range.kind || lifetimeOf(change) !== range.lifetime) return false
+  if (timeMs < range.firstMs || timeMs > range.lastMs) return false
   return range.isRecursive ? key.startsWith(range.folder) : folderOf(key) === range.folder
+}
+
+function overlaps(range: ChangeRange, { firstMs, lastMs, folder }: Burst): boolean {
+  const isNear = range.folder.startsWith(folder) || (range.isRecursive && folder.startsWith(range.folder))
+  return isNear && range.firstMs <= lastMs && firstMs <= range.lastMs
 }
 
 export function isInBurst(change: KeyChange, burst: Burst): boolean {
@@ -98,10 +105,11 @@ export function latestAndLargest<T>(sorted: readonly T[], latest: number, most: 
   return sorted.filter((one, at) => at < latest || largest.has(one))
 }
 
-function slotOf({ kind, timeMs, version }: KeyChange, isUndone: boolean, nowMs: number): Slot {
+function slotOf(change: KeyChange, isUndone: boolean, nowMs: number): Slot {
+  const { kind, timeMs, version } = change
   const { size: bytes, modifiedMs: writtenMs, key: path } = version
-  const level = levelOf(nowMs - timeMs)
-  return { kind, level, firstMs: timeMs, lastMs: timeMs, count: 1, undone: Number(isUndone), bytes, writtenMs, path }
+  const [level, lifetime, undone] = [levelOf(nowMs - timeMs), lifetimeOf(change), Number(isUndone)]
+  return { kind, level, lifetime, firstMs: timeMs, lastMs: timeMs, count: 1, undone, bytes, writtenMs, path }
 }
 
 export interface BurstFinder {
@@ -169,11 +177,12 @@ export class FolderBurstFinder implements BurstFinder {
     const room = rangesMax / (1 + Math.min(this.#open.length, 3) + Number(!isRecursive || folder !== ''))
     for (const { parts } of findSteadyRuns(timeline)) {
       if (this.#ranges.length + parts.length > room) continue
-      const slots = parts.flat()
+      const slots = byTime(parts.flat())
       const [{ kind, firstMs }] = slots as [Slot]
       for (const part of parts)
         this.#ranges.push({
           kind,
+          lifetime: part[0]?.lifetime ?? 0,
           folder,
           isRecursive,
           firstMs: part[0]?.firstMs ?? 0,
@@ -195,7 +204,7 @@ export class FolderBurstFinder implements BurstFinder {
     )
     const all = [...found, ...this.#steady].sort((a, b) => b.firstMs - a.firstMs)
     const bursts = latestAndLargest(all, burstsMax / 2, burstsMax, sizeOf).map((burst) => {
-      const except = this.#ranges.filter(({ firstMs, lastMs }) => firstMs <= burst.lastMs && burst.firstMs <= lastMs)
+      const except = this.#ranges.filter((range) => overlaps(range, burst))
       return burst.kind === 'change' ? { ...burst, except } : burst
     })
     return { bursts, omitted: all.length - bursts.length }

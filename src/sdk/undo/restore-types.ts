@@ -57,6 +57,8 @@ export interface DeletedPage {
 /** Changes of one kind in one folder, from `firstMs` to `lastMs`. */
 export interface ChangeRange {
   readonly kind: 'delete' | 'overwrite' | 'restore'
+  /** How long their versions had existed: under `4 ** lifetime` seconds, and at least a quarter of that unless it is 0. */
+  readonly lifetime: number
   readonly folder: string
   /** False: only the keys directly in the folder. */
   readonly isRecursive: boolean
@@ -69,7 +71,7 @@ export interface Burst {
   /** It stays the same while the burst grows, and after it was undone. */
   readonly id: string
   /**
-   * `restore`: an earlier undo or revert made these overwrites. `steady`: a program kept replacing what it had just
+   * `restore`: these overwrites copied older versions back, as undo and revert do. `steady`: a program kept replacing what it had just
    * written. Those changes are part of no burst, and only a rewind takes them back.
    */
   readonly kind: 'change' | 'restore' | 'steady'

@@ -1,15 +1,17 @@
 /**
  * Tells a program's steady work from a mistake. A mistake takes away what existed before it began. Steady work, such as
- * lock files or a status that is rewritten, mostly takes away what it has written itself.
+ * lock files or a status that is rewritten, takes away what it has just written.
+ *
+ * Invariant: a version is steady only if it was short-lived, and the run took away many of about its lifetime.
  */
 
-import { byTime, type Slot, type Timeline } from './timeline.ts'
+import { byTime, longLifetime, type Slot, type Timeline } from './timeline.ts'
 
 const pauseMsMax = 60_000
 export const steadySlotsMin = 10
 
 export interface SteadyRun {
-  /** In order of time. A peak, such as a wrong delete in the same folder, lies between two parts. */
+  /** Each part has one lifetime, and is in order of time. A peak, such as a wrong delete, lies between two parts. */
   readonly parts: readonly (readonly Slot[])[]
 }
 
@@ -24,9 +26,9 @@ function runsOf(slots: readonly Slot[]): Slot[][] {
   return runs
 }
 
-function isSteady(run: readonly Slot[]): boolean {
-  const startMs = run[0]?.firstMs ?? 0
-  return run.length >= steadySlotsMin && 2 * run.filter(({ writtenMs }) => writtenMs >= startMs).length > run.length
+function isSteady(slots: readonly Slot[], startMs: number): boolean {
+  const own = slots.filter(({ writtenMs }) => writtenMs >= startMs)
+  return slots.length >= steadySlotsMin && 2 * own.length > slots.length
 }
 
 function withoutPeaks(run: readonly Slot[]): Slot[][] {
@@ -43,10 +45,16 @@ function withoutPeaks(run: readonly Slot[]): Slot[][] {
   return parts.filter((part) => part.length > 0)
 }
 
+function steadyParts(run: readonly Slot[]): Slot[][] {
+  return Array.from({ length: longLifetime }, (_, lifetime) => run.filter((slot) => slot.lifetime === lifetime))
+    .filter((slots) => isSteady(slots, run[0]?.firstMs ?? 0))
+    .flatMap(withoutPeaks)
+}
+
 export function findSteadyRuns(timeline: Timeline): SteadyRun[] {
-  const slots = byTime(timeline.values())
+  const slots = byTime(timeline.values()).filter(({ lifetime }) => lifetime < longLifetime)
   return (['delete', 'overwrite'] as const)
     .flatMap((kind) => runsOf(slots.filter((slot) => slot.kind === kind)))
-    .filter(isSteady)
-    .map((run) => ({ parts: withoutPeaks(run) }))
+    .map((run) => ({ parts: steadyParts(run) }))
+    .filter(({ parts }) => parts.length > 0)
 }

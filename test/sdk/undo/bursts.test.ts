@@ -84,7 +84,21 @@ describe('bursts', () => {
 
   it('stand out from steady deletes in the same folder', () => {
     const locks = { agoMs: 3_000_000, count: 2900, everyMs: 1000, ageMs: 100, key: below('data/2026/lock') }
-    expect(shown(wrongDelete, locks)).to.eql(['change 501+0 data/2026/', 'steady 2899+0 data/2026/'])
+    expect(shown(wrongDelete, locks)).to.eql(['change 500+0 data/2026/', 'steady 2900+0 data/2026/'])
+    expect(shown({ ...wrongDelete, ageMs: 100 }, locks)).to.eql(['change 501+0 data/2026/', 'steady 2899+0 data/2026/'])
+  })
+
+  it('hide no older file among steady deletes, however few or long ago', () => {
+    const jobs = { agoMs: 4 * dayMs, count: 34_000, everyMs: 10_000, ageMs: 100, key: (at: number) => `job${at}/tmp` }
+    for (const mistake of [
+      { count: 1, ageMs: 5000 },
+      { count: 7, agoMs: 3 * dayMs },
+    ]) {
+      expect(shown({ ...wrongDelete, ...mistake }, jobs)).to.eql([
+        `change ${mistake.count}+0 data/2026/`,
+        'steady 34000+0 ',
+      ])
+    }
   })
 
   it('keep their id while they grow', () => {

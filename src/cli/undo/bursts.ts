@@ -42,7 +42,7 @@ export async function findBursts(run: Run, scopes: Offer['scopes']): Promise<Off
   return { scopes, found: found.sort((a, b) => b.burst.firstMs - a.burst.firstMs), omitted, timeMs, horizonMs }
 }
 
-/** `photos/2026` is the key of that name if it has changes, and otherwise the folder. */
+/** `photos/2026` is the folder, and also the key of that name if it has changes. That one comes first. */
 export async function findScopes(run: Run, target: string, into: string | undefined): Promise<Offer['scopes']> {
   const { bucket, key } = parseTarget(target)
   const isFolder = key === '' || key.endsWith('/')
@@ -61,7 +61,7 @@ export async function findScopes(run: Run, target: string, into: string | undefi
       if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
     }
   }
-  return keys[0] === undefined ? [folders[0], ...folders.slice(1)] : [keys[0], ...keys.slice(1)]
+  return [keys[0] ?? folders[0], ...[...keys, ...folders].slice(1)]
 }
 
 export function showChanges({ deletes, overwrites }: Burst): string {
@@ -82,7 +82,7 @@ export function isOpen({ burst }: Found): boolean {
 function showState({ scope, burst }: Found): string {
   const { kind, undone, lastMs } = burst
   if (kind === 'steady') return `steady until ${showTime(lastMs)}`
-  if (kind === 'restore') return 'by an undo or a revert'
+  if (kind === 'restore') return 'older versions copied back'
   if (scope.removedMs !== 0) return 'in a removed bucket'
   return undone === 0 ? '' : undone === sizeOf(burst) ? 'undone' : `${undone} undone`
 }

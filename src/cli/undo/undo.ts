@@ -120,18 +120,23 @@ async function apply(call: Invocation, choice: Choice, isConfirmed: () => Promis
   if (problems.length > 0) throw new StoreError(isUnconfirmed ? 'CONDITION_FAILED' : code, problems.join('; '))
 }
 
+function doubtOf({ flags }: Invocation, { found, timeMs }: Offer, latest: Found): string | undefined {
+  const { kind, firstMs, undone } = latest.burst
+  const others = found.filter((one) => one !== latest && one.burst.kind !== 'restore')
+  if (kind === 'steady') return 'the latest changes are steady, and no burst'
+  if (found[0] !== latest && undone === 0) return 'the latest burst copied older versions back'
+  if (others.length === 0) return undefined
+  if (firstMs > timeMs) return 'a burst is dated in the future, so the latest one is unknown'
+  const isOneKey = [latest, ...others].every(({ scope }) => scope.exact)
+  return flags.last === true || isOneKey ? undefined : 'there are several bursts'
+}
+
 /** It skips what undo itself has done, so that a script which repeats it continues, and does not redo the mistake. */
-function latestOf(call: Invocation, { found, timeMs, horizonMs }: Offer): Found {
-  const [latest, ...others] = found.filter(({ burst }) => burst.kind !== 'restore')
-  if (latest === undefined) throw new StoreError('NOT_FOUND', nothingKept(call, horizonMs))
+function latestOf(call: Invocation, offer: Offer): Found {
+  const latest = offer.found.find(({ burst }) => burst.kind !== 'restore') ?? offer.found[0]
+  if (latest === undefined) throw new StoreError('NOT_FOUND', nothingKept(call, offer.horizonMs))
   const doubt =
-    latest.burst.kind === 'steady'
-      ? 'the latest changes are steady, and no burst'
-      : latest.burst.firstMs > timeMs && others.length > 0
-        ? 'a burst is dated in the future, so the latest one is unknown'
-        : call.flags.last !== true && !latest.scope.exact && others.length > 0
-          ? 'there are several bursts'
-          : undefined
+    latest.burst.kind === 'restore' ? 'the only bursts copied older versions back' : doubtOf(call, offer, latest)
   if (doubt === undefined) return latest
   throw new StoreError(
     'CONDITION_FAILED',
@@ -151,7 +156,8 @@ function printOffer(call: Invocation, offer: Offer, asks: boolean): void {
   const bursts = found.map(({ scope, burst }) => ({ ...burst, except: undefined, removedMs: scope.removedMs }))
   const text = found.length === 0 ? nothingKept(call, horizonMs) : showBursts(offer)
   call.run.result({ bursts, omitted, timeMs, horizonMs }, text)
-  if (found.length > 0 && horizonMs !== 0) say(call, `Undo reaches back to ${showTime(horizonMs)} UTC.`)
+  if (found.length > 0 && horizonMs !== 0)
+    say(call, `Undo reaches back to ${showTime(Math.ceil(horizonMs / 1000) * 1000)} UTC.`)
   const steady = found.find(({ burst }) => burst.kind === 'steady')
   if (steady !== undefined) {
     const command = commandOf(call, 'revert', showPlace(steady), '--at', exactTime(steady.burst.firstMs - 1))
@@ -162,6 +168,15 @@ function printOffer(call: Invocation, offer: Offer, asks: boolean): void {
 }
 
 function noteOthers(call: Invocation, { found }: Offer, { burst }: Found): void {
+  // A user's copy of an older version over a key looks the same as an undo.
+  const [newest] = found
+  if (newest?.burst.kind === 'restore' && newest.burst !== burst)
+    say(call, `not chosen: the latest burst copied older versions back; to undo that: ${commandFor(call, newest)}`)
+  if (burst.except.length > 0)
+    say(
+      call,
+      `not chosen: short-lived files of a steady program, which ${commandOf(call, 'ls', '-r', '--deleted', call.target)} lists`,
+    )
   const near = found.filter(
     (one) =>
       isOpen(one) &&
@@ -194,11 +209,15 @@ export async function undo(
   const ask = run.json ? undefined : run.surroundings.prompt
   const isConfirmed = async (): Promise<boolean> =>
     /^y(es)?$/i.test((await ask?.('Restore them? [y/N] '))?.trim() ?? '')
-  if (flags.all === true && !first.exact) {
+  if (flags.all === true) {
+    if (first.exact)
+      throw new StoreError('USAGE', `${quote(given)} is a key: leave out --all, or end a folder's name with a slash`)
     const removed = scopes.find(({ removedMs }) => removedMs !== 0)
     if (removed !== undefined && removed !== first) {
       const advice =
-        first.removedMs === 0 ? '--into NAME chooses the latest' : `${commandOf(call, 'undo', given)} lists it`
+        first.removedMs === 0
+          ? `--into ${first.bucket}, or a free name, chooses the latest`
+          : `${commandOf(call, 'undo', given)} lists it`
       warn(run.surroundings, `this leaves out a removed bucket of that name: ${advice}`)
     }
     return apply(call, { scope: first }, isConfirmed)
@@ -206,7 +225,7 @@ export async function undo(
   const offer = await findBursts(run, scopes)
   let chosen: Found
   if (id !== undefined) chosen = withId(call, offer, id)
-  else if ((flags.last ?? flags.all ?? flags.yes ?? flags.dryRun) === true) chosen = latestOf(call, offer)
+  else if ((flags.last ?? flags.yes ?? flags.dryRun) === true) chosen = latestOf(call, offer)
   else {
     const open = offer.found.find(isOpen)
     printOffer(call, offer, ask !== undefined)

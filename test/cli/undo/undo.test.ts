@@ -49,7 +49,7 @@ describe('holdfast undo', () => {
           expect(await stored(t)).to.eql({ ...good, '2025/a': 'bad', '2025/b': 'bad' })
           await t.show(`undo photos ${idOf(list, '2 overwritten')} --yes`)
           expect(await stored(t)).to.eql(good)
-          expect(await t.show('undo photos')).to.match(/by an undo or a revert\n.* undone\n.* undone\n/)
+          expect(await t.show('undo photos')).to.match(/copied back\n.* undone\n.* undone\n/)
           expect(await t.show('ls -r --deleted photos')).to.equal('')
         },
         setUp,
@@ -66,7 +66,7 @@ describe('holdfast undo', () => {
       expect(result).to.nested.include({ isComplete: true, 'totals.restore': 2, 'keys[1].key': '2025/b' })
       await t.show('undo photos/2025 --last --yes', { says: /0 objects restored .*, 2 unchanged/ })
       expect(await stored(t)).to.include({ '2025/a': 'good' })
-      await t.show(`undo photos ${idOf(await t.show('undo photos'), 'by an undo')} --yes`)
+      await t.show(`undo photos ${idOf(await t.show('undo photos'), 'older versions')} --yes`)
       expect(await stored(t)).to.include({ '2025/a': 'bad' })
     }),
   )
@@ -78,6 +78,29 @@ describe('holdfast undo', () => {
       await write(t, 'good', ['2025/a'])
       await t.show('undo photos --last --yes')
       expect(await stored(t)).to.include({ '2025/a': 'bad' })
+    }),
+  )
+
+  it(
+    'names a copy of an older version, which looks like its own work',
+    withMistakes(async (t) => {
+      for (const line of ['cp photos/top photos/doc', 'cp photos/2025/a photos/doc', 'cp photos/top photos/doc'])
+        await t.show(line)
+      const result = await t.show('undo photos/doc --yes', { says: /1 unchanged/ })
+      await t.show(`${printed(result, 'to undo that')} --yes`)
+      expect(await stored(t)).to.include({ doc: 'bad' })
+    }),
+  )
+
+  it(
+    'offers both a key and a folder of one name',
+    withMistakes(async (t) => {
+      for (const text of ['a', 'b']) await write(t, text, ['2026'])
+      expect(await t.show('undo photos/2026')).to.match(
+        /1 overwritten .* photos\/2026\n.* 2 deleted .* photos\/2026\/\n/,
+      )
+      await t.show('undo photos/2026 --yes', { code: 4, says: /several bursts/ })
+      await t.show('undo photos/2026 --all --yes', { code: 2, says: /slash/ })
     }),
   )
 

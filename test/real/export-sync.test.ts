@@ -145,6 +145,10 @@ describe('real processes: export and then sync', () => {
   it('fails for an export that was interrupted, and for a damaged list', async () => {
     const copy = machine.path('interrupted')
     cpSync(out, copy, { recursive: true })
+    const list = readFileSync(join(copy, '_objects.jsonl'), 'utf8')
+    writeFileSync(join(copy, '_objects.jsonl'), list.replace(/[^\n]*\n$/, ''))
+    expect(await expectExit(`holdfast sync ${copy}`, 6)).to.match(/interrupted or incomplete/)
+    writeFileSync(join(copy, '_objects.jsonl'), list)
     const marker: object = JSON.parse(readFileSync(join(copy, '_export.json'), 'utf8')) as object
     writeFileSync(join(copy, '_export.json'), JSON.stringify({ ...marker, unfinished: [''] }))
     writeFileSync(join(copy, '_objects.jsonl'), '{"bucket":', { flag: 'a' })

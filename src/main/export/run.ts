@@ -1,7 +1,8 @@
 /** Runs `holdfast export`. All input is checked before the target gets its first file. */
 
-import { rm } from 'node:fs/promises'
+import { rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { environmentOf, ExitWith, type Surroundings, warn } from '../../cli/context.ts'
 import { isPointTime, ownZone, tellReading } from '../../cli/data/rewind/given-time.ts'
 import { plural, showName } from '../../cli/format.ts'
@@ -85,6 +86,7 @@ async function exportAll(wanted: readonly string[], flags: ExportFlags, session:
       newest,
       knownIndex,
       unfinished: unfinishedAfter(earlier, wanted, isFinished),
+      listBytes: isFinished ? (await stat(join(root ?? '', ownNames.list))).size : undefined,
     })
   }
   await record(false)

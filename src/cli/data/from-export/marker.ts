@@ -1,7 +1,7 @@
 /** Recognizes the directory of an export. */
 
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { readFile, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { shellWord } from '../../../base/shell-word.ts'
 import { parsedObject } from '../../../model/archive/spec.ts'
@@ -33,7 +33,11 @@ export async function verdictOf(root: string): Promise<'complete' | 'incomplete'
   const text = await readFile(path, 'utf8').catch((error: unknown) => {
     throw fileError(error, `read ${quotePath(path)}`)
   })
-  const marker: { readonly unfinished?: unknown } | undefined = parsedObject(text)
+  const marker: { readonly unfinished?: unknown; readonly listBytes?: unknown } | undefined = parsedObject(text)
+  const list = await stat(join(root, ownNames.list)).catch((error: unknown) => {
+    throw fileError(error, `read ${quotePath(join(root, ownNames.list))}`)
+  })
+  if (typeof marker?.listBytes === 'number' && list.size < marker.listBytes) return 'incomplete'
   if (Array.isArray(marker?.unfinished)) return marker.unfinished.length === 0 ? 'complete' : 'incomplete'
   // A run that was killed leaves that folder.
   return marker === undefined || existsSync(join(root, ownNames.partial)) ? 'incomplete' : 'unknown'

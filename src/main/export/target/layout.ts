@@ -31,6 +31,8 @@ export interface Marker {
   readonly knownIndex?: number | undefined
   /** The buckets and prefixes of the runs that were interrupted or had incomplete metadata. "" stands for all. */
   readonly unfinished?: readonly string[] | undefined
+  /** The size of the list at the end of a finished run. It shows a copy that was cut off between two lines. */
+  readonly listBytes?: number | undefined
 }
 
 function refusal(root: string, problem: string): StoreError {

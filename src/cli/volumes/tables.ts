@@ -11,7 +11,8 @@ function showLastSeen({ seenMs }: VolumeAttachment, nowMs: number): string {
 export function showState({ state, readOnly, attachment }: VolumeEntry): string {
   if (state !== 'ready') return state
   if (readOnly) return 'snapshot'
-  return attachment === null ? 'detached' : `attached, ${attachment.mode}`
+  if (attachment === null) return 'detached'
+  return `attached, ${attachment.mode}${attachment.session?.standby ? ', migrating' : ''}`
 }
 
 /** The size and the stored bytes. */
@@ -46,6 +47,7 @@ export function showVolume(volume: VolumeEntry, nowMs: number): string {
   if (attachment !== null) {
     facts.push(
       ['client', attachment.client],
+      ...(attachment.session?.standby ? [['also on', attachment.session.standby]] : []),
       ['since', `${showTime(attachment.sinceMs)} UTC`],
       ['last seen', showLastSeen(attachment, nowMs)],
     )

@@ -18,6 +18,22 @@ export interface Hold {
   readonly untilMs: number
 }
 
+export interface SessionName {
+  readonly id: string
+  readonly machine: string
+}
+
+/** Who has the volume. Older clients keep the fields that they do not know, unless they take the volume over. */
+export interface Attachment {
+  readonly client: string
+  readonly mode: AttachMode
+  readonly sinceMs: number
+  /** From cluster version 7. `isClean` says that it has taken no write since a migration gave it the volume. */
+  readonly session?: SessionName & { readonly isClean?: boolean }
+  /** The other session of a migration. It counts up `beats` to show that it is alive. */
+  readonly standby?: SessionName & { readonly beats: number; readonly isAsking: boolean }
+}
+
 /** Changes rarely. Any client may change it, on condition of its version. */
 export interface Head {
   readonly format: number
@@ -33,7 +49,7 @@ export interface Head {
   readonly source: string | null
   /** The random token of the only client that may commit. It stays after a detach, so that the client can free space. */
   readonly writer: string
-  readonly attachment: { readonly client: string; readonly mode: AttachMode; readonly sinceMs: number } | null
+  readonly attachment: Attachment | null
   readonly holds: readonly Hold[]
 }
 
@@ -76,7 +92,14 @@ function hasGeometry({ size = 0, regionBytes = 0 }: Partial<Head>): boolean {
 }
 
 function isAttachment(value: Partial<Head>['attachment']): boolean {
-  return isText(value?.client) && attachModes.some((mode) => mode === value?.mode) && isTime(value?.sinceMs)
+  const isSession = (one: Partial<SessionName> | undefined): boolean =>
+    one === undefined || (isText(one?.id) && isText(one.machine))
+  return (
+    isText(value?.client) &&
+    attachModes.some((mode) => mode === value?.mode) &&
+    isTime(value?.sinceMs) &&
+    [value?.session, value?.standby].every(isSession)
+  )
 }
 
 /** Throws CORRUPT or INCOMPATIBLE_VERSION. */

@@ -15,6 +15,15 @@ export interface VolumeAttachment {
   readonly sinceMs: number
   /** The last change of the volume's records. A running client makes one at least every 1.5 s. */
   readonly seenMs: number
+  /** Only if the client keeps a session, which it can resume after a crash. */
+  readonly session?: {
+    readonly id: string
+    readonly machine: string
+    /** Rises at least every 1.5 s while the session runs. Unlike `seenMs`, it needs no clock, and a snapshot does not change it. */
+    readonly commits: number
+    /** The machine of the other session during a live migration, or null. */
+    readonly standby: string | null
+  }
 }
 
 export interface VolumeEntry {

@@ -143,6 +143,14 @@ export function entryOf({ name, head, fence, changedMs }: VolumeRecords): Volume
       mode: attachment.mode,
       sinceMs: attachment.sinceMs,
       seenMs: changedMs,
+      ...(attachment.session && {
+        session: {
+          id: attachment.session.id,
+          machine: attachment.session.machine,
+          commits: fence.commits,
+          standby: attachment.standby?.machine ?? null,
+        },
+      }),
     },
   }
 }

@@ -93,6 +93,7 @@ export const nbdOptions = table(
     // In a file, it would take the volumes from their next user at every restart.
     flagOnly: true,
   },
+  text('sessions', 'DIR', 'serve the sessions of `volume attach` instead, with their sockets and spools in DIR'),
   flag('write-through', 'answer a write only when it is durable'),
   flag('read-only', 'refuse all writes'),
   localDisk,

@@ -3,16 +3,20 @@
  *
  * Invariants: a volume with accepted writes is closed only once they are flushed, it has failed, or the server stops.
  * After writes were lost the volume is refused, because a client that reconnects would take its next flush to cover them.
- * A new volume of the same name has lost nothing.
+ * A new volume of the same name has lost nothing. With spools, each attachment is a session. A dead one answers EIO, also
+ * after a restart and with a takeover, until its client has disconnected on purpose.
  */
 
-import { Mutex } from '../../base/async/mutex.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import type { AttachMode } from '../../model/volumes.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Sample } from '../../ports/metrics.ts'
+import type { SpoolFolders } from '../../ports/spool.ts'
 import { taskOf, type WithTasks } from '../../ports/tasks.ts'
 import type { Volume, VolumeEntry, Volumes } from '../../sdk/api/volume-types.ts'
+import { beginSession, resumeSession } from '../../sdk/volumes/sessions/begin.ts'
+import { VolumeSession } from '../../sdk/volumes/sessions/session.ts'
+import { atMost, type ExportFacts, type Exports, type Lease, Turns } from './exports.ts'
 import type { NbdLimits } from './limits.ts'
 
 export interface AttachSettings extends WithTasks {
@@ -24,29 +28,20 @@ export interface AttachSettings extends WithTasks {
   readonly mode: AttachMode
   /** All volumes, or the named ones. Only a first attachment takes over. Otherwise two gateways would take a volume from each other in turns. */
   readonly takeOver: boolean | readonly string[]
+  /** Without them, a crash loses the writes that were not flushed. */
+  readonly spools?: { readonly folders: SpoolFolders; readonly machine: string } | undefined
 }
 
-export interface ExportFacts {
-  readonly size: number
-  readonly isReadOnly: boolean
-}
-
-export interface Attachment extends ExportFacts {
+interface Shared {
   readonly volume: Volume
-  /** Why the volume is unusable. */
-  readonly failure: StoreError | undefined
-}
-
-export interface Lease {
-  readonly attachment: Attachment
-  /** Call it once, after the connection's last request has settled. After the last one, it waits for the detach. */
-  release(): Promise<void>
-}
-
-interface Shared extends Omit<Attachment, 'size'> {
+  readonly isReadOnly: boolean
   readonly createdMs: number
   failure: StoreError | undefined
   users: number
+  /** It is from an earlier process, and no client has connected since. */
+  isResumed: boolean
+  /** The last client has disconnected on purpose. */
+  isLeft: boolean
   retry: NodeJS.Timeout | undefined
   /** The last logged reason for a failed detach. */
   reported: string | undefined
@@ -57,24 +52,20 @@ function hasUnflushedWrites({ isDirty, mode }: Volume): boolean {
   return isDirty && mode === 'write-back'
 }
 
-/** Waits for `work`, but at most `ms`. */
-export async function atMost(ms: number, work: Promise<unknown>): Promise<void> {
-  let timer: NodeJS.Timeout | undefined
-  await Promise.race([work, new Promise((resolve) => (timer = setTimeout(resolve, ms)))])
-  clearTimeout(timer)
-}
-
-export class Attachments {
+export class Attachments implements Exports {
   readonly #settings: AttachSettings
   readonly #limits: NbdLimits
   /** What a new connection joins. */
   readonly #current = new Map<string, Shared>()
   /** Also has volumes that were deleted and created again under their connections. */
   readonly #open = new Set<Shared>()
-  readonly #turns = new Map<string, { readonly mutex: Mutex; callers: number }>()
+  /** Dead sessions whose clients may still run. */
+  readonly #dead = new Map<string, Shared>()
+  /** Attaching and detaching one name never overlap. */
+  readonly #turns = new Turns()
   readonly #attachedBefore = new Set<string>()
-  /** The volumes that have lost writes. */
-  readonly #lost: Pick<VolumeEntry, 'name' | 'createdMs'>[] = []
+  /** The volumes that have lost writes. A session keeps its own client away from them. */
+  readonly #lost: { readonly name: string; readonly createdMs: number; readonly isSession?: boolean }[] = []
   readonly #closing = new Set<Promise<void>>()
   readonly #givingUp = new AbortController()
   #isStopping = false
@@ -82,6 +73,16 @@ export class Attachments {
   constructor(settings: AttachSettings, limits: NbdLimits) {
     this.#settings = settings
     this.#limits = limits
+  }
+
+  resume(): void {
+    const { volumes, spools, client, mode } = this.#settings
+    for (const name of spools?.folders.names() ?? []) {
+      const settings = { client, writesThrough: mode === 'write-through' }
+      const session = spools && resumeSession(volumes, name, spools.folders.folder(name), settings)
+      if (session === undefined) continue
+      this.#share(session, session.identity.createdMs, mode).isResumed = true
+    }
   }
 
   async names(): Promise<string[]> {
@@ -108,12 +109,14 @@ export class Attachments {
   }
 
   acquire(name: string): Promise<Lease> {
-    return this.#inTurn(name, async () => {
+    return this.#turns.run(name, async () => {
+      const earlier = await this.#earlierSession(name)
+      if (earlier !== undefined) return this.#lease(earlier)
       const entry = await this.#find(name)
       const shared = await this.#reusable(entry)
       // The volume may have failed while this call waited.
       this.#checkServed(entry)
-      return this.#lease(shared ?? (await this.#attach(entry)))
+      return this.#lease(shared ?? (await this.#earlierSession(name)) ?? (await this.#attach(entry)))
     })
   }
 
@@ -121,11 +124,11 @@ export class Attachments {
   async stop(): Promise<string[]> {
     this.#isStopping = true
     const { flushMs, cleanMs } = this.#limits
-    const names = new Set([...this.#turns.keys(), ...[...this.#open].map(({ volume }) => volume.name)])
+    const names = new Set([...this.#turns.names(), ...[...this.#open].map(({ volume }) => volume.name)])
     const detachAll = async (name: string): Promise<void> => {
       for (const shared of this.#open) if (shared.volume.name === name) await this.#detach(shared)
     }
-    const detached = Promise.all([...names].map((name) => this.#inTurn(name, () => detachAll(name))))
+    const detached = Promise.all([...names].map((name) => this.#turns.run(name, () => detachAll(name))))
     // A cluster that is short of space takes writes slowly.
     for (let before = Number.POSITIVE_INFINITY; this.#dirtyBytes() < before; await atMost(flushMs, detached))
       before = this.#dirtyBytes()
@@ -141,21 +144,9 @@ export class Attachments {
     return [...new Set(this.#lost.map(({ name }) => name))].sort()
   }
 
-  /** Attaching and detaching one name never overlap. */
-  async #inTurn<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const turn = this.#turns.get(name) ?? { mutex: new Mutex(), callers: 0 }
-    this.#turns.set(name, turn)
-    turn.callers++
-    try {
-      return await turn.mutex.run(work)
-    } finally {
-      if (--turn.callers === 0) this.#turns.delete(name)
-    }
-  }
-
   #checkServed({ name, createdMs }: VolumeEntry): void {
     if (this.#isStopping) throw new StoreError('SHUTTING_DOWN', 'the NBD gateway is stopping')
-    if (!this.#lost.some((lost) => lost.name === name && lost.createdMs === createdMs)) return
+    if (!this.#lost.some((lost) => lost.name === name && lost.createdMs === createdMs && !lost.isSession)) return
     const advice = 'restart its user, then restart this gateway'
     throw new StoreError('CONDITION_FAILED', `volume ${name} lost writes that were not flushed: ${advice}`)
   }
@@ -166,6 +157,22 @@ export class Attachments {
     if (entry.state !== 'ready') throw new StoreError('NOT_FOUND', `volume ${name} is not ready: it is ${entry.state}`)
     this.#checkServed(entry)
     return entry
+  }
+
+  /** The session that the client may have used before its connection broke. */
+  async #earlierSession(name: string): Promise<Shared | undefined> {
+    const current = this.#current.get(name)
+    if (current?.isResumed) {
+      // The lease reports a failure. A resize may have come since the earlier process.
+      await current.volume.refresh({ signal: this.#givingUp.signal }).catch(() => undefined)
+      return current
+    }
+    const dead = this.#dead.get(name)
+    if (dead === undefined || dead.isResumed) return dead
+    // Its client has had an error from this process. Another one may use a new volume of that name.
+    if ((await this.#find(name)).createdMs === dead.createdMs) return dead
+    this.#forget(dead)
+    return undefined
   }
 
   async #reusable({ name, size, createdMs }: VolumeEntry): Promise<Shared | undefined> {
@@ -183,27 +190,64 @@ export class Attachments {
   }
 
   async #attach({ name, readOnly, createdMs }: VolumeEntry): Promise<Shared> {
-    const { volumes, client, log } = this.#settings
     const mode = readOnly ? 'read-only' : this.#settings.mode
     const wanted = this.#settings.takeOver
     const takeOver = (typeof wanted === 'boolean' ? wanted : wanted.includes(name)) && !this.#attachedBefore.has(name)
-    // A client that leaves does not cancel this: a cancelled call could leave the volume marked as attached.
-    const volume = await volumes.open(name, { mode, client, takeOver, signal: this.#givingUp.signal })
+    const volume = await this.#openVolume(name, mode, takeOver)
     if (takeOver) this.#attachedBefore.add(name)
-    const facts = { isReadOnly: mode === 'read-only', createdMs }
-    const shared: Shared = { ...facts, volume, failure: undefined, users: 0, retry: undefined, reported: undefined }
-    this.#current.set(name, shared)
+    this.#settings.log.info('volume attached', { volume: name, mode })
+    return this.#share(volume, createdMs, mode)
+  }
+
+  async #openVolume(name: string, mode: AttachMode, takeOver: boolean): Promise<Volume> {
+    const { volumes, client, spools, log } = this.#settings
+    // A client that leaves does not cancel this: a cancelled call could leave the volume marked as attached.
+    const { signal } = this.#givingUp
+    // An earlier volume of this name has the folder until it notices its deletion.
+    const earlier = this.#current.get(name)
+    if (earlier?.volume instanceof VolumeSession) {
+      earlier.volume.giveUp()
+      earlier.volume.forget()
+      this.#current.delete(name)
+    }
+    if (spools !== undefined && mode === 'write-back') {
+      const settings = { client, machine: spools.machine, replaces: takeOver ? 'any' : 'none', signal } as const
+      try {
+        return await beginSession(volumes, name, spools.folders.folder(name), settings)
+      } catch (error) {
+        if (!isStoreError(error) || (error.code !== 'INCOMPATIBLE_VERSION' && error.code !== 'NO_SPACE')) throw error
+        log.warn('volume has no spool, so a crash loses unflushed writes', { volume: name, reason: error.message })
+      }
+    }
+    return volumes.open(name, { mode, client, takeOver, signal })
+  }
+
+  #share(volume: Volume, createdMs: number, mode: AttachMode): Shared {
+    const facts = { volume, createdMs, isReadOnly: mode === 'read-only', isResumed: false, isLeft: false }
+    const shared: Shared = { ...facts, failure: undefined, users: 0, retry: undefined, reported: undefined }
+    this.#current.set(volume.name, shared)
     this.#open.add(shared)
     volume.failed.then((error) => this.#onFailure(shared, error)).catch(() => undefined)
-    log.info('volume attached', { volume: name, mode })
     return shared
+  }
+
+  #forget(shared: Shared): void {
+    const { volume } = shared
+    if (this.#dead.get(volume.name) !== shared || !(volume instanceof VolumeSession)) return
+    this.#dead.delete(volume.name)
+    volume.forget()
   }
 
   #lease(shared: Shared): Lease {
     shared.users++
     clearTimeout(shared.retry)
-    const release = async (): Promise<void> => {
-      if (--shared.users === 0) await this.#detachIfUnused(shared)
+    shared.isResumed = false
+    shared.isLeft = false
+    const release = async (isFinal = false): Promise<void> => {
+      if (--shared.users > 0) return
+      shared.isLeft = isFinal
+      if (isFinal) this.#forget(shared)
+      await this.#detachIfUnused(shared)
     }
     const { volume, isReadOnly } = shared
     // A connection keeps the size that it was told.
@@ -219,7 +263,7 @@ export class Attachments {
   }
 
   #detachIfUnused(shared: Shared): Promise<void> {
-    return this.#inTurn(shared.volume.name, async () => {
+    return this.#turns.run(shared.volume.name, async () => {
       if (shared.users === 0) await this.#detach(shared)
     })
   }
@@ -246,6 +290,8 @@ export class Attachments {
       return failure
     }
     log.info('volume detached', { volume: volume.name })
+    // A resumed session counts as the first attachment.
+    if (this.#settings.takeOver !== false) this.#attachedBefore.add(volume.name)
     this.#close(shared)
     return undefined
   }
@@ -255,8 +301,14 @@ export class Attachments {
     shared.failure = error
     if (!this.#open.has(shared)) return
     const lostWrites = hasUnflushedWrites(shared.volume)
-    if (lostWrites) this.#lost.push({ name, createdMs: shared.createdMs })
-    this.#settings.log.error('volume failed', { volume: name, reason: error.message, lostWrites })
+    const isSession = shared.volume instanceof VolumeSession
+    if (lostWrites) this.#lost.push({ name, createdMs: shared.createdMs, isSession })
+    if (isSession && this.#current.get(name) === shared) {
+      this.#dead.set(name, shared)
+      if (shared.isLeft) this.#forget(shared)
+    }
+    const advice = this.#dead.has(name) ? { advice: 'its client gets EIO until it disconnects: restart it' } : {}
+    this.#settings.log.error('volume failed', { volume: name, reason: error.message, lostWrites, ...advice })
     this.#close(shared)
   }
 

@@ -7,7 +7,7 @@
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { volumeLimits } from '../../model/volumes.ts'
 import type { Log } from '../../ports/log.ts'
-import type { Attachments, ExportFacts, Lease } from './attachments.ts'
+import type { ExportFacts, Exports, Lease } from './exports.ts'
 import type { NbdLimits } from './limits.ts'
 import type { Link, NbdTls } from './link.ts'
 import { parseContextQuery, parseExportQuery, ProtocolError } from './parser.ts'
@@ -29,7 +29,7 @@ import {
 const preferredBlockBytes = 4096
 
 export interface HandshakeParts {
-  readonly attachments: Attachments
+  readonly attachments: Exports
   readonly limits: NbdLimits
   readonly log: Log
   readonly tls: (() => NbdTls) | undefined

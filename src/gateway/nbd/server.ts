@@ -3,7 +3,8 @@
 import type { Duplex } from 'node:stream'
 import type { Log } from '../../ports/log.ts'
 import type { Metrics, Sample } from '../../ports/metrics.ts'
-import { type AttachSettings, Attachments, atMost } from './attachments.ts'
+import { type AttachSettings, Attachments } from './attachments.ts'
+import { atMost, type Exports } from './exports.ts'
 import { Handshake } from './handshake.ts'
 import { defaultLimits, type NbdLimits } from './limits.ts'
 import { Link, type NbdTls } from './link.ts'
@@ -14,6 +15,8 @@ const warnEveryMs = 1000
 export interface NbdSettings extends AttachSettings {
   /** Called for each TLS handshake, so that a renewed certificate takes effect. If set, TLS is required. */
   readonly tls?: (() => NbdTls) | undefined
+  /** Replaces the volumes by name. */
+  readonly exports?: Exports | undefined
   readonly metrics?: Metrics | undefined
   readonly limits?: Partial<NbdLimits> | undefined
 }
@@ -27,7 +30,7 @@ interface Connection {
 export class NbdServer {
   readonly #settings: NbdSettings
   readonly #limits: NbdLimits
-  readonly #attachments: Attachments
+  readonly #attachments: Exports
   readonly #budget: MemoryBudget
   /** A connection counts until its requests have ended, even if its client has left. */
   readonly #connections = new Map<Connection, Promise<void>>()
@@ -38,9 +41,14 @@ export class NbdServer {
   constructor(settings: NbdSettings) {
     this.#settings = settings
     this.#limits = { ...defaultLimits, ...settings.limits }
-    this.#attachments = new Attachments(settings, this.#limits)
+    this.#attachments = settings.exports ?? new Attachments(settings, this.#limits)
     this.#budget = new MemoryBudget(this.#limits.bytes)
     this.#stallTimer = setInterval(() => this.#dropStalled(), this.#limits.stallMs).unref()
+  }
+
+  /** Takes up the sessions of an earlier process. Call it before `accept`, when no other process can use their folders. */
+  resume(): void {
+    this.#attachments.resume()
   }
 
   /** `stream` must allow half-open connections. `peer` names the client in the log. */
@@ -88,7 +96,7 @@ export class NbdServer {
           await connection.transmission.run()
         } finally {
           // libnbd waits for the end of the connection. A snapshot after `nbdcopy` therefore has its unflushed writes.
-          await atMost(limits.flushMs, agreement.lease.release())
+          await atMost(limits.flushMs, agreement.lease.release(connection.transmission.isDisconnected))
         }
       }
       link.end(limits.drainMs)

@@ -9,8 +9,9 @@ import { WaitQueue } from '../../base/async/wait-queue.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Metrics } from '../../ports/metrics.ts'
-import type { Volume, VolumeExtent } from '../../sdk/api/volume-types.ts'
+import type { VolumeExtent } from '../../sdk/api/volume-types.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
+import type { Attachment } from './exports.ts'
 import type { Agreement } from './handshake.ts'
 import type { NbdLimits } from './limits.ts'
 import type { Link } from './link.ts'
@@ -60,9 +61,11 @@ function costOf({ command, length }: Request): number {
 }
 
 export class Transmission {
+  /** The client has sent NBD_CMD_DISC. */
+  isDisconnected = false
   readonly #link: Link
   readonly #agreement: Agreement
-  readonly #volume: Volume
+  readonly #volume: Attachment['volume']
   readonly #parts: TransmissionParts
   /** Cancels the requests of a client that has left. They may be waiting for the cluster, and hold shared memory. */
   readonly #limits: { readonly signal: AbortSignal }
@@ -125,7 +128,8 @@ export class Transmission {
         if (await link.more()) continue
         return
       }
-      if (request.command === commands.disconnect) return
+      this.isDisconnected = request.command === commands.disconnect
+      if (this.isDisconnected) return
       const refusal = checkRequest(request, this.#agreement)
       const cost = refusal === undefined ? costOf(request) : requestBytes
       while (!this.#hasRoom(cost)) await this.#oneEnded()

@@ -67,7 +67,7 @@ async function bind(server: Server, address: NbdAddress): Promise<void> {
 /** Throws PORT_IN_USE or USAGE. */
 export async function listenNbd(
   address: NbdAddress,
-  scheme: 'nbd' | 'nbds',
+  scheme: 'nbd' | 'nbds' | 'control',
   accept: (socket: Socket, peer: string) => void,
 ): Promise<NbdListener> {
   // Keep-alive ends the connections of a machine that lost power, so that its volumes are detached.

@@ -4,8 +4,10 @@ import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Environment } from '../../config/environment.ts'
+import { openSpoolFolders } from '../../drivers/fs/spool-folders.ts'
 import type { NbdTls } from '../../gateway/nbd/link.ts'
-import { NbdServer } from '../../gateway/nbd/server.ts'
+import { NbdServer, type NbdSettings } from '../../gateway/nbd/server.ts'
+import { Sessions } from '../../gateway/nbd/sessions.ts'
 import { isBeyondLoopback, parseListenAddress } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -15,13 +17,16 @@ import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import { type Running, runService } from '../service/run.ts'
 import { type ServiceFlags, serviceSettings } from '../service/settings.ts'
-import { listenNbd, type NbdAddress } from './listen.ts'
+import { listenNbd, type NbdAddress, type NbdListener } from './listen.ts'
+import { answerControl, sessionPaths } from './sessions/control.ts'
+import { plainSpools } from './sessions/spool-place.ts'
 
 const tlsFlags = '--tls-cert, --tls-key and --tls-client-ca'
 
 export interface NbdFlags extends ServiceFlags {
   readonly listen?: string
   readonly socket?: string
+  readonly sessions?: string
   /** Empty: all volumes. */
   readonly takeOver?: readonly string[]
   readonly writeThrough?: boolean
@@ -49,6 +54,15 @@ function addressOf(flags: NbdFlags): NbdAddress {
   const { listen = '127.0.0.1:10809', socket } = flags
   const isTls = hasTls(flags)
   if (isTls && flags.allowPlainText) usage('--allow-plain-text conflicts with --tls-cert, which requires TLS')
+  if (flags.sessions !== undefined) {
+    const others = [flags.listen, socket, flags.takeOver].some((one) => one !== undefined)
+    if (others || isTls || flags.readOnly || flags.writeThrough) {
+      usage('--sessions conflicts with --listen, --socket, --take-over, --read-only, --write-through and TLS')
+    }
+    return flags.sessions === ''
+      ? usage('--sessions is empty: give a directory')
+      : { path: sessionPaths(flags.sessions).nbdSocket }
+  }
   if (socket !== undefined) {
     if (flags.listen !== undefined) usage('give --listen or --socket, not both')
     return socket === '' ? usage('--socket is empty: give a path') : { path: resolve(socket) }
@@ -87,6 +101,69 @@ async function waitForCluster(store: Store, log: Log, signal: AbortSignal, waitM
   }
 }
 
+interface Serving {
+  readonly running: Running
+  readonly address: NbdAddress
+  readonly settings: NbdSettings & { readonly machine: string }
+  /** Announces the gateway, and resolves at the stop signal. */
+  readonly serve: (uri: string) => Promise<void>
+}
+
+/** `work` runs while the server listens. Returns the volumes whose answered writes are not durable. */
+async function listenWhile(
+  { running, address }: Serving,
+  settings: NbdSettings,
+  work: (listener: NbdListener) => Promise<void>,
+): Promise<readonly string[]> {
+  const server = new NbdServer(settings)
+  running.env.metrics.onScrape(() => server.samples())
+  const listener = await listenNbd(address, settings.tls ? 'nbds' : 'nbd', (socket, peer) =>
+    server.accept(socket, peer),
+  )
+  let unflushed: readonly string[]
+  try {
+    // The address is the lock of the spools.
+    server.resume()
+    await work(listener)
+  } finally {
+    // The next process may start once the address is free, so it stays taken until the spools are closed.
+    unflushed = await server.stop().finally(() => listener.close())
+  }
+  return unflushed
+}
+
+const restartAdvice = 'start this gateway again before the machine restarts, and it stores what its spool has'
+
+/** It needs no cluster to start, so that its clients wait in an outage. */
+async function serveSessions(serving: Serving, dir: string): Promise<void> {
+  const paths = sessionPaths(dir)
+  const sessions = new Sessions({ ...serving.settings, folders: openSpoolFolders(paths.spools) })
+  const unflushed = await listenWhile(serving, { ...serving.settings, exports: sessions }, async ({ uri }) => {
+    const control = await listenNbd({ path: paths.controlSocket }, 'control', (socket) =>
+      answerControl(socket, sessions),
+    )
+    await serving.serve(uri).finally(() => control.close())
+  })
+  if (unflushed.length === 0) return
+  throw new StoreError('UNAVAILABLE', `writes to ${unflushed.join(', ')} could not be flushed: ${restartAdvice}`)
+}
+
+async function serveVolumes(serving: Serving, untilReachable: () => Promise<void>): Promise<void> {
+  const { settings, address } = serving
+  const folders = plainSpools(address, settings.log)
+  const spools = folders && { folders, machine: settings.machine }
+  const lost = await listenWhile(serving, { ...settings, spools }, async ({ uri }) => {
+    await untilReachable()
+    await serving.serve(uri)
+  })
+  if (lost.length === 0) return
+  const failed = `writes to ${lost.join(', ')} could not be flushed`
+  if (folders?.names().some((name) => lost.includes(name)))
+    throw new StoreError('DATA_LOST', `${failed}: ${restartAdvice}`)
+  const advice = 'the flushed writes are intact; restart the users, and attach with --take-over'
+  throw new StoreError('DATA_LOST', `${failed} and are lost: ${advice}`)
+}
+
 /** Resolves when the gateway has stopped. Throws DATA_LOST if accepted writes were not stored. */
 export async function runNbd(
   flags: NbdFlags,
@@ -107,34 +184,29 @@ export async function runNbd(
       process: () => ({ kind: 'nbd', id: `${hostname()}-${process.pid}`, machine: hostname() }),
     })
     running.cleanups.add(() => store.close())
-    const tls = tlsOf(running)
-    const client = `${hostname().slice(0, 150)} pid ${process.pid}`
-    const server = new NbdServer({
-      volumes: store.volumes,
-      log,
-      client,
-      mode,
-      takeOver,
-      tls,
-      metrics,
-      tasks: env.tasks,
-    })
-    metrics.onScrape(() => server.samples())
-    const listener = await listenNbd(address, tls ? 'nbds' : 'nbd', (socket, peer) => server.accept(socket, peer))
-    let lost: readonly string[]
-    try {
-      await waitForCluster(store, log, signal, settings.waitMs)
-      running.readyWhen(() => true)
-      if (!signal.aborted) onReady({ uri: listener.uri, admin })
-      await stopped
-    } finally {
-      listener.close()
-      lost = await server.stop()
+    const machine = hostname().slice(0, 150)
+    const identity = { machine, client: `${machine} pid ${process.pid}` }
+    const serving: Serving = {
+      running,
+      address,
+      settings: {
+        ...identity,
+        volumes: store.volumes,
+        log,
+        mode,
+        takeOver,
+        tls: tlsOf(running),
+        metrics,
+        tasks: env.tasks,
+      },
+      serve: async (uri) => {
+        running.readyWhen(() => true)
+        if (!signal.aborted) onReady({ uri, admin })
+        await stopped
+      },
     }
-    if (lost.length > 0) {
-      const advice = 'the flushed writes are intact; restart the users, and attach with --take-over'
-      throw new StoreError('DATA_LOST', `writes to ${lost.join(', ')} could not be flushed and are lost: ${advice}`)
-    }
+    if (flags.sessions !== undefined) await serveSessions(serving, flags.sessions)
+    else await serveVolumes(serving, () => waitForCluster(store, log, signal, settings.waitMs))
     log.info('nbd gateway stopped')
   })
 }

@@ -2,7 +2,7 @@
 
 import { onAbort } from '../../base/async/on-abort.ts'
 import { pageSumsVersion } from '../../core/volume/page-sums.ts'
-import type { Head } from '../../core/volume/records.ts'
+import type { Attachment, Head } from '../../core/volume/records.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { AttachMode } from '../../model/volumes.ts'
@@ -13,7 +13,7 @@ import { type EngineEnv, VolumeState } from './engine/state.ts'
 import { Fence, totalSize } from './fence.ts'
 import { changeHead, checkReady, listData, randomToken, readRecords, type VolumeRecords } from './heads.ts'
 import type { DataObject } from './object-port.ts'
-import { heartbeatMs, OpenVolume } from './open-volume.ts'
+import { heartbeatMs, OpenVolume, sendHeartbeats } from './open-volume.ts'
 import { noRetry, retryOutages } from './outages.ts'
 
 /** A client that has missed three heartbeats counts as gone. */
@@ -63,21 +63,34 @@ export async function attach(
     throw new StoreError('CONDITION_FAILED', `snapshot ${name} is read-only: clone it to write`, { details })
   }
   const mayReplace = options.takeOver === true ? () => true : await watchWriter(env, found, signal)
-  const token = randomToken(env)
   const attachment = { client: options.client ?? 'an SDK client', mode, sinceMs: env.clock.wallMs() }
+  return attachAs(env, name, { mode, onLostFlush }, signal, (now) => {
+    const before = now.head.attachment
+    if (before === null || mayReplace(now)) return attachment
+    throw attachedError(name, before, 'detach it there, or take it over (--take-over)')
+  })
+}
+
+/** Becomes the writer, with the attachment that `decide` returns. `decide` throws to refuse. */
+export async function attachAs(
+  env: EngineEnv,
+  name: string,
+  { resumes, ...options }: Omit<LoadOptions, 'token'> & { readonly resumes?: boolean },
+  signal: AbortSignal,
+  decide: (now: VolumeRecords) => Attachment,
+): Promise<OpenVolume> {
+  const token = randomToken(env)
   let before: Head['attachment'] = null
   try {
     // The old writer is fenced before the listing, so that the listing has all of its commits.
     const records = await changeHead(env, name, signal, (now) => {
       checkReady(now)
       before = now.head.attachment
-      if (before !== null && !mayReplace(now)) {
-        throw attachedError(name, before, 'detach it there, or take it over (--take-over)')
-      }
-      return { writer: token, attachment }
+      return { writer: token, attachment: decide(now) }
     })
-    return await env.buffer.whileOpening(() => load(env, records, { mode, token, onLostFlush }, signal))
+    return await env.buffer.whileOpening(() => load(env, records, { ...options, token }, signal))
   } catch (error) {
+    if (resumes) throw error
     // This client wrote nothing. An earlier unclean end stays on record.
     const scope = new Scope(env.clock, { timeoutMs: 2_000 }, `detach volume ${name}`)
     await changeHead(env, name, scope.signal, ({ head }) =>
@@ -93,13 +106,15 @@ interface LoadOptions extends Pick<OpenVolumeOptions, 'onLostFlush'> {
   readonly mode: AttachMode
   readonly token: string | undefined
   readonly keeps?: boolean
+  /** A session is replaced when it is silent, so it sends heartbeats while it loads. */
+  readonly isSession?: boolean
 }
 
 /** Opens a volume whose writer is `token`, or a snapshot. `signal` applies only to the opening. */
 export async function load(
   env: EngineEnv,
   records: VolumeRecords,
-  { mode, token, keeps, onLostFlush }: LoadOptions,
+  { mode, token, keeps, onLostFlush, isSession }: LoadOptions,
   signal: AbortSignal,
 ): Promise<OpenVolume> {
   const { name, head } = records
@@ -107,8 +122,10 @@ export async function load(
   const stopListening = onAbort(signal, () => scope.abort(abortReason(signal)))
   const state = new VolumeState(env, name, head, scope.signal)
   const retry = head.state === 'creating' ? noRetry : retryOutages(env, name)
+  let isLoaded = false
   try {
     const writer = token === undefined ? undefined : { token, fence: new Fence(env, records, token, scope, retry) }
+    if (isSession && writer) sendHeartbeats(state, writer.fence, () => isLoaded).catch(() => undefined)
     const listing = await listData(env, name, scope.signal)
     if (keeps === true)
       await env.objects.keep?.(
@@ -127,6 +144,7 @@ export async function load(
     state.release()
     throw error
   } finally {
+    isLoaded = true
     stopListening()
   }
 }

@@ -95,6 +95,15 @@ export class Fence {
     return this.#head.size
   }
 
+  /** As it was when the head was last read. */
+  get attachment(): Head['attachment'] {
+    return this.#head.attachment
+  }
+
+  get commits(): number {
+    return this.#record.commits
+  }
+
   get isConfirmed(): boolean {
     return this.#env.clock.monotonicMs() - this.#confirmedMs < readLeaseMs
   }

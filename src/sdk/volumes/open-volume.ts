@@ -3,6 +3,7 @@
 import { onAbort } from '../../base/async/on-abort.ts'
 import { emptyBytes } from '../../base/bytes.ts'
 import { extentOverheadBytes } from '../../core/volume/memory-table.ts'
+import type { Attachment } from '../../core/volume/records.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type AttachMode, volumeLimits } from '../../model/volumes.ts'
 import type { CallLimits } from '../api/call-limits.ts'
@@ -18,6 +19,20 @@ import type { Retry } from './outages.ts'
 
 /** An attached client commits at least this often. That shows that it is alive, and tells it of a takeover. */
 export const heartbeatMs = 1_500
+
+/** Commits whenever the fence has been idle for `heartbeatMs`. Rejects when `signal` aborts. */
+export async function sendHeartbeats({ env, signal }: VolumeState, fence: Fence, isOver: () => boolean): Promise<void> {
+  let triedMs = fence.committedMs
+  while (!isOver()) {
+    const waitMs = Math.max(triedMs, fence.committedMs) + heartbeatMs - env.clock.monotonicMs()
+    if (waitMs > 0) await sleep(env.clock, waitMs, signal)
+    else {
+      triedMs = env.clock.monotonicMs()
+      // Reads confirm the attachment themselves if this keeps failing.
+      await fence.commit({}).catch(() => undefined)
+    }
+  }
+}
 
 export interface OpenParts {
   readonly state: VolumeState
@@ -35,6 +50,8 @@ export class OpenVolume implements Volume {
   size: number
   readonly mode: AttachMode
   readonly failed: Promise<StoreError>
+  /** Sees each write and trim at the instant when it is applied, so their order is the volume's. */
+  onChange: ((start: number, end: number, bytes: Uint8Array | undefined) => void) | undefined
   readonly #parts: OpenParts
   readonly #reads: Reads
   readonly #maintenance: Maintenance | undefined
@@ -70,7 +87,7 @@ export class OpenVolume implements Volume {
     })
     // Both loops end with the abort of the signal.
     maintenance?.run().catch(() => undefined)
-    if (writer !== undefined) this.#sendHeartbeats(writer.fence).catch(() => undefined)
+    if (writer !== undefined) sendHeartbeats(state, writer.fence, () => this.#isDetached).catch(() => undefined)
   }
 
   get isDirty(): boolean {
@@ -94,6 +111,34 @@ export class OpenVolume implements Volume {
   /** Calls `handler` when the volume has failed or is closed. */
   onEnd(handler: () => void): void {
     onAbort(this.#parts.state.signal, handler)
+  }
+
+  /** True if the volume has failed or is closed. */
+  get hasEnded(): boolean {
+    return this.#parts.state.signal.aborted
+  }
+
+  /** A snapshot has none. */
+  get fence(): Fence | undefined {
+    return this.#parts.writer?.fence
+  }
+
+  /** Changes the attachment while this client is the writer, and waits out an outage. */
+  async changeAttachment(change: (attachment: Attachment) => Attachment | undefined): Promise<void> {
+    const { state, writer, retry } = this.#parts
+    const attempt = (): Promise<unknown> =>
+      changeHead(state.env, this.name, state.signal, ({ head }) => {
+        const attachment = head.writer === writer?.token && head.attachment ? change(head.attachment) : undefined
+        return attachment && { attachment }
+      })
+    // The confirmation fails the volume if it was taken over or deleted.
+    await retry(attempt, state.signal).finally(() => writer?.fence.confirm())
+  }
+
+  /** Releases the memory, as the end of the process would. Nothing is flushed or detached. */
+  abandon(): void {
+    this.#parts.scope.abort(this.#closed())
+    this.#parts.scope.close()
   }
 
   read(offset: number, length: number, options: CallLimits = {}): Promise<Uint8Array> {
@@ -158,7 +203,7 @@ export class OpenVolume implements Volume {
   }
 
   async close(options: CallLimits = {}): Promise<void> {
-    const { state, scope } = this.#parts
+    const { state } = this.#parts
     try {
       if (state.signal.aborted && !this.#hasLostWrites) return
       await within(state.env.clock, options, `close volume ${this.name}`, async (signal) => {
@@ -168,8 +213,7 @@ export class OpenVolume implements Volume {
       })
     } finally {
       this.#isFlushed = true
-      scope.abort(this.#closed())
-      scope.close()
+      this.abandon()
     }
   }
 
@@ -238,25 +282,12 @@ export class OpenVolume implements Volume {
     throwIfAborted(state.signal)
     if (this.#detaching > 0 || this.#isFlushed) throw this.#closed()
     this.#maintenance.writes.put(start, end, bytes)
+    this.onChange?.(start, end, bytes)
     this.#maintenance.noteWrite()
     if (this.mode === 'write-through') await this.#flush(signal)
   }
 
   async #flush(signal: AbortSignal): Promise<void> {
     if (this.#maintenance !== undefined) await withSignal(this.#maintenance.writes.flush(), signal)
-  }
-
-  async #sendHeartbeats(fence: Fence): Promise<void> {
-    const { env, signal } = this.#parts.state
-    let triedMs = fence.committedMs
-    while (!this.#isDetached) {
-      const waitMs = Math.max(triedMs, fence.committedMs) + heartbeatMs - env.clock.monotonicMs()
-      if (waitMs > 0) await sleep(env.clock, waitMs, signal)
-      else {
-        triedMs = env.clock.monotonicMs()
-        // Reads confirm the attachment themselves if this keeps failing.
-        await fence.commit({}).catch(() => undefined)
-      }
-    }
   }
 }

@@ -33,6 +33,13 @@ export interface VolumeClient {
   close(timeoutMs: number): Promise<void>
 }
 
+const engines = new WeakMap<Volumes, EngineEnv>()
+
+/** For sessions, which share a client's memory and caches, but are no part of its public interface. */
+export function engineOf(volumes: Volumes): EngineEnv {
+  return engines.get(volumes) ?? refuse('these volumes are not those of a client')
+}
+
 function refuse(message: string): never {
   throw new StoreError('INVALID_ARGUMENT', message)
 }
@@ -151,6 +158,7 @@ export function createVolumes(base: VolumeEnv, { write, tuning }: VolumesOptions
       return volume
     },
   }
+  engines.set(volumes, env)
   return {
     volumes,
     close: async (timeoutMs) => void (await Promise.allSettled([...opened].map((one) => one.close({ timeoutMs })))),

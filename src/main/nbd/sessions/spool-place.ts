@@ -1,0 +1,23 @@
+/** Where a plain `holdfast nbd` keeps its spools. The place depends only on the address, to which its clients reconnect. */
+
+import { join } from 'node:path'
+import { openSpoolFolders } from '../../../drivers/fs/spool-folders.ts'
+import type { Log } from '../../../ports/log.ts'
+import type { SpoolFolders } from '../../../ports/spool.ts'
+import type { NbdAddress } from '../listen.ts'
+
+/** Undefined if the gateway must work without spools. */
+export function plainSpools(address: NbdAddress, log: Log): SpoolFolders | undefined {
+  // No client can find the next process on any free port.
+  if ('port' in address && address.port === 0) return undefined
+  try {
+    if ('path' in address) return openSpoolFolders(`${address.path}.spool`)
+    // Unlike /run, every user can write there, and it is the same for a service and for a shell.
+    const user = join('/dev/shm', `holdfast-nbd-${process.getuid?.()}`)
+    openSpoolFolders(user)
+    return openSpoolFolders(join(user, encodeURIComponent(`${address.host}-${address.port}`)))
+  } catch (error) {
+    log.warn('nbd gateway has no spool, so a crash loses unflushed writes', { reason: (error as Error).message })
+    return undefined
+  }
+}

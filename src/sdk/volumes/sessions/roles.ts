@@ -1,0 +1,50 @@
+/** The changes of a head by which a session gets, shares and leaves a volume. They are pure. */
+
+import type { Attachment, Head, SessionName } from '../../../core/volume/records.ts'
+import { quote } from '../../../model/names.ts'
+import type { VolumeRecords } from '../heads.ts'
+import type { Death, Spool } from './spool.ts'
+
+export type Role = 'holder' | 'standby'
+
+/** What the records say of a session, or why it cannot go on. */
+export function roleOf(records: VolumeRecords | undefined, { state, isEmpty }: Spool): Role | Death {
+  if (records?.head.id !== state.volumeId || records.head.state !== 'ready') {
+    return { reason: 'was deleted', hasLoss: !isEmpty }
+  }
+  const { attachment, readOnly } = records.head
+  if (readOnly) return 'holder'
+  const restored = { reason: 'was restored to an earlier state', hasLoss: true }
+  if (records.fence.commits < state.commits) return restored
+  if (attachment?.session?.id === state.id) return 'holder'
+  // A session empties its spool before it hands the volume over.
+  if (attachment?.standby?.id === state.id) return isEmpty ? 'standby' : restored
+  return { reason: `was taken over${attachment ? ` by ${quote(attachment.client)}` : ''}`, hasLoss: !isEmpty }
+}
+
+export function newStandby({ id, machine }: SessionName): NonNullable<Attachment['standby']> {
+  return { id, machine, beats: 0, isAsking: false }
+}
+
+/** Lets the two sessions of a migration change places. `writer` is a new token, which fences the holder. */
+export function swapped(attachment: Attachment | null, writer: string): Partial<Head> | undefined {
+  if (attachment?.session === undefined || attachment.standby === undefined) return undefined
+  const { id, machine } = attachment.standby
+  const session = { id, machine, isClean: true }
+  return { writer, attachment: { ...attachment, client: machine, session, standby: newStandby(attachment.session) } }
+}
+
+/** Removes the session `id`. The other session of a migration gets the volume, unless writes that it relies on are lost. */
+export function without({ attachment }: Head, id: string, hasLoss: boolean, writer: string): Partial<Head> | undefined {
+  if (attachment === null) return undefined
+  const { standby, ...alone } = attachment
+  if (standby?.id === id) return { attachment: alone }
+  if (attachment.session?.id !== id) return undefined
+  if (hasLoss) return { writer, attachment: null }
+  // The writer stays, so that it can free space.
+  if (standby === undefined) return { attachment: null }
+  return {
+    writer,
+    attachment: { ...alone, client: standby.machine, session: { id: standby.id, machine: standby.machine } },
+  }
+}

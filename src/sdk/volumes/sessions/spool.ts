@@ -1,0 +1,267 @@
+/**
+ * The state of a session, and its writes that may not be durable yet. See docs/formats/volume.md.
+ *
+ * Invariants: the files from `first` up to `next` have the writes in the order in which they were applied. One write of
+ * the state drops files and records the commit that replaces them. Only the last file can end with a torn record.
+ */
+
+import { isStoreError, StoreError } from '../../../model/errors.ts'
+import type { SpoolFile, SpoolFolder } from '../../../ports/spool.ts'
+
+const stateName = 'state'
+/** The state always has this size, so that a full filesystem cannot refuse a change of it. */
+const stateBytes = 4096
+const spoolFormat = 1
+const headerBytes = 20
+const kinds = { write: 0x48_46_53_57, trim: 0x48_46_53_54 } as const
+
+export interface SessionIdentity {
+  readonly id: string
+  readonly machine: string
+  /** The `id` and `createdMs` of the volume's head. */
+  readonly volumeId: string
+  readonly createdMs: number
+  readonly size: number
+  readonly isReadOnly: boolean
+}
+
+export interface Death {
+  readonly reason: string
+  /** Answered writes may be missing from the volume. */
+  readonly hasLoss: boolean
+}
+
+interface SessionState extends SessionIdentity {
+  readonly format: number
+  readonly bootId: string
+  /** A volume with this many commits has every answered write that is not in the files. */
+  readonly commits: number
+  readonly first: number
+  readonly next: number
+  readonly death: Death | null
+}
+
+export interface SpooledChange {
+  readonly offset: number
+  readonly length: number
+  /** Undefined for a trim. */
+  readonly bytes: Uint8Array | undefined
+}
+
+export interface SpoolLimits {
+  readonly fileBytes: number
+  readonly bytes: number
+}
+
+function parseState(bytes: Uint8Array | undefined): SessionState | undefined {
+  try {
+    const state = JSON.parse(new TextDecoder().decode(bytes)) as SessionState
+    const hasCounts = [state.size, state.commits, state.first, state.next].every(Number.isSafeInteger)
+    return state.format === spoolFormat && hasCounts ? state : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function damaged(why: string): StoreError {
+  return new StoreError('CORRUPT', `the spool is not whole: ${why}`)
+}
+
+export class Spool {
+  /** Counts the changes that `append` could not keep. */
+  misses = 0
+  /** What was appended since the last `cut`. */
+  uncutBytes = 0
+  readonly #folder: SpoolFolder
+  readonly #limits: SpoolLimits
+  /** The size of each file, by its number. */
+  readonly #sizes = new Map<number, number>()
+  readonly #header = new DataView(new ArrayBuffer(headerBytes))
+  readonly #headerBytes = new Uint8Array(this.#header.buffer)
+  #state: SessionState
+  #bytes = 0
+  #file: SpoolFile | undefined
+  /** The file that ends with a torn record. Nothing is appended until it is dropped. */
+  #torn = -1
+  #isClosed = false
+
+  private constructor(folder: SpoolFolder, limits: SpoolLimits, state: SessionState) {
+    this.#folder = folder
+    this.#limits = limits
+    this.#state = state
+  }
+
+  static create(folder: SpoolFolder, limits: SpoolLimits, identity: SessionIdentity, commits: number): Spool {
+    const start = { format: spoolFormat, bootId: folder.bootId, commits, first: 0, next: 0, death: null }
+    const spool = new Spool(folder, limits, { ...identity, ...start })
+    folder.removeAll()
+    spool.#save({})
+    return spool
+  }
+
+  /** Removes a folder from an earlier boot or without a state, because its files prove nothing. */
+  static find(folder: SpoolFolder, limits: SpoolLimits): Spool | undefined {
+    const state = parseState(folder.read(stateName))
+    if (state?.bootId !== folder.bootId) return void folder.removeAll()
+    const spool = new Spool(folder, limits, state)
+    for (const name of folder.list()) {
+      if (Number(name) < state.first || Number(name) >= state.next) folder.remove(name)
+    }
+    return spool
+  }
+
+  get state(): SessionIdentity & Pick<SessionState, 'commits' | 'death'> {
+    return this.#state
+  }
+
+  get isEmpty(): boolean {
+    return this.#state.first === this.#state.next
+  }
+
+  /** The files of an earlier process count once they were read. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Never throws. The caller must flush before it answers a change that counts in `misses`. */
+  append(offset: number, length: number, bytes: Uint8Array | undefined): void {
+    const recordBytes = headerBytes + (bytes?.length ?? 0)
+    try {
+      const file = this.#fileFor(recordBytes)
+      if (file === undefined) return void this.misses++
+      this.#header.setUint32(0, bytes === undefined ? kinds.trim : kinds.write)
+      this.#header.setFloat64(4, offset)
+      this.#header.setFloat64(12, length)
+      file.append(bytes === undefined ? [this.#headerBytes] : [this.#headerBytes, bytes])
+      this.#resize(this.#state.next - 1, (this.#sizes.get(this.#state.next - 1) ?? 0) + recordBytes)
+      this.uncutBytes += recordBytes
+    } catch {
+      this.misses++
+      if (this.#file !== undefined) this.#torn = this.#state.next - 1
+      this.#closeFile()
+    }
+  }
+
+  /** Call it before a flush, and give the result to `drop` after that flush. Later changes go to a new file. */
+  cut(): number {
+    this.#closeFile()
+    this.uncutBytes = 0
+    return this.#state.next
+  }
+
+  /** Forgets the files before `cut`, whose changes the volume has after `commits` commits. */
+  drop(cut: number, commits: number): void {
+    const { first, commits: known } = this.#state
+    if (this.#isClosed || (cut <= first && commits <= known)) return
+    this.#save({ first: Math.max(first, cut), commits: Math.max(known, commits) })
+    this.#removeFiles(first, cut)
+  }
+
+  /** In their order. It reads one file at a time, and throws CORRUPT if an answered change may be missing. */
+  *changes(): Generator<SpooledChange> {
+    const { first, next } = this.#state
+    this.#closeFile()
+    for (let number = first; number < next; number++) {
+      const content = this.#folder.read(String(number))
+      if (content === undefined) throw damaged(`its file ${number} is missing`)
+      this.#resize(number, content.length)
+      const view = new DataView(content.buffer, content.byteOffset, content.length)
+      let at = 0
+      while (at + headerBytes <= content.length) {
+        const [kind, offset, length] = [view.getUint32(at), view.getFloat64(at + 4), view.getFloat64(at + 12)]
+        const isRange = [offset, length].every((one) => Number.isSafeInteger(one) && one >= 0)
+        const isKnown = kind === kinds.write || kind === kinds.trim
+        if (!isKnown || !isRange || offset + length > this.#state.size) throw damaged(`its file ${number} is malformed`)
+        const end = at + headerBytes + (kind === kinds.write ? length : 0)
+        if (end > content.length) break
+        yield { offset, length, bytes: kind === kinds.write ? content.subarray(at + headerBytes, end) : undefined }
+        at = end
+      }
+      if (at === content.length) continue
+      if (number < next - 1) throw damaged(`its file ${number} is cut off`)
+      // The process ended during this append, so the write was never answered.
+      this.#torn = number
+    }
+  }
+
+  /** Why `changes` would throw. */
+  damage(): string | undefined {
+    try {
+      for (const changes = this.changes(); !changes.next().done; );
+      return undefined
+    } catch (error) {
+      if (isStoreError(error) && error.code === 'CORRUPT') return error.message
+      throw error
+    }
+  }
+
+  grow(size: number): void {
+    if (size > this.#state.size) this.#save({ size })
+  }
+
+  /** Records that the session must never be resumed, and frees its files. */
+  markDead(death: Death): void {
+    const { first, next } = this.#state
+    this.#closeFile()
+    this.#save({ death: { ...death, reason: death.reason.slice(0, 400) }, first: next })
+    this.#removeFiles(first, next)
+  }
+
+  /** Leaves the files for the next process. */
+  close(): void {
+    this.#closeFile()
+    this.#isClosed = true
+  }
+
+  remove(): void {
+    this.close()
+    // Without its state, the rest of the folder is ignored.
+    this.#folder.remove(stateName)
+    this.#folder.removeAll()
+  }
+
+  #fileFor(recordBytes: number): SpoolFile | undefined {
+    const { fileBytes, bytes } = this.#limits
+    const { first, next } = this.#state
+    if (this.#isClosed || this.#torn >= first || this.#bytes + recordBytes > bytes) return undefined
+    if (this.#file !== undefined && (this.#sizes.get(next - 1) ?? 0) + recordBytes <= fileBytes) return this.#file
+    this.#closeFile()
+    if (!this.#folder.hasRoom(Math.max(fileBytes, recordBytes))) return undefined
+    const file = this.#folder.create(String(next))
+    try {
+      this.#save({ next: next + 1 })
+    } catch (error) {
+      file.close()
+      throw error
+    }
+    this.#file = file
+    return file
+  }
+
+  #closeFile(): void {
+    const file = this.#file
+    this.#file = undefined
+    file?.close()
+  }
+
+  #resize(number: number, bytes: number): void {
+    this.#bytes += bytes - (this.#sizes.get(number) ?? 0)
+    if (bytes === 0) this.#sizes.delete(number)
+    else this.#sizes.set(number, bytes)
+  }
+
+  #removeFiles(from: number, to: number): void {
+    for (let number = from; number < to; number++) {
+      this.#resize(number, 0)
+      this.#folder.remove(String(number))
+    }
+  }
+
+  #save(change: Partial<SessionState>): void {
+    const state = { ...this.#state, ...change }
+    const bytes = new Uint8Array(stateBytes).fill(0x20)
+    new TextEncoder().encodeInto(JSON.stringify(state), bytes)
+    this.#folder.overwrite(stateName, bytes)
+    this.#state = state
+  }
+}

@@ -70,7 +70,11 @@ describe('the sessions of holdfast nbd', function () {
       const data = random.chance(0.1) ? undefined : Buffer.from(random.bytes(blockBytes))
       expected.set(data ?? Buffer.alloc(blockBytes), block * blockBytes)
       const flags = random.chance(0.01) ? 1 : 0
-      const sent = request(data ? cmd.write : cmd.zero, block * blockBytes, blockBytes, { cookie, flags, ...(data && { data }) })
+      const sent = request(data ? cmd.write : cmd.zero, block * blockBytes, blockBytes, {
+        cookie,
+        flags,
+        ...(data && { data }),
+      })
       unanswered.set(cookie, sent)
       return sent
     }

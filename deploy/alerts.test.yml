@@ -921,3 +921,19 @@ tests:
             value: 1
           - labels: 'ALERTS{alertname="HoldfastSpaceLow", alertstate="firing", job="holdfast", part="metadata", severity="warning"}'
             value: 1
+
+  - name: a stalled volume
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x30'
+      - series: 'holdfast_volumes_stalled{job="holdfast",instance="m1"}'
+        values: '0+0x19 2+0x10'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 18m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 22m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastVolumeStalled", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1

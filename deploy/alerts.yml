@@ -194,6 +194,15 @@ groups:
           description: 'Data is safe. Lifecycle expiry and the end of locks may be late.'
           runbook: docs/operating/clocks.md#an-unconfirmed-time
 
+      - alert: HoldfastVolumeStalled
+        expr: max by (job) (holdfast_volumes_stalled) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} attached volumes have made no progress for a minute'
+          description: 'Their guests hang or get errors. "holdfast status" names the volumes and their machines.'
+          runbook: docs/operating/recover.md#a-stalled-volume
+
       - alert: HoldfastTaskFailing
         expr: sum by (job) (max by (job, state) (holdfast_tasks_needing_attention)) > 0
         for: 5m

@@ -317,6 +317,7 @@ class Node implements MetaNode {
       { name: 'holdfast_meta_state_index', value: index },
       { name: 'holdfast_meta_state_digest', value: digest },
       ...(this.#control.current?.samples(this.#machine.applied()) ?? []),
+      ...(this.#control.current === undefined ? [] : this.#control.stalls.samples()),
       ...this.#usage.current(),
     ]
   }

@@ -14,6 +14,7 @@ import { drillCodes } from './drills/drill-codes.ts'
 import { memberCodes } from './members/member-codes.ts'
 import { releaseCodes } from './releases/release-codes.ts'
 import { taskCodes } from './tasks/task-codes.ts'
+import { volumeCodes } from './tasks/volume-codes.ts'
 import { endpointCodes } from './endpoint/codes.ts'
 import { restoreCodes } from './history/codes.ts'
 
@@ -164,6 +165,7 @@ export const healthCodes = {
   ...releaseCodes,
   ...spaceCodes,
   ...taskCodes,
+  ...volumeCodes,
   ...addressCodes,
   FILESYSTEM_SHARED: {
     meaning:

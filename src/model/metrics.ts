@@ -58,6 +58,7 @@ export const metricTable = {
     'Tasks of all processes that are `failing`, `stalled` or `stopped`, and that no other finding explains.',
     'state',
   ),
+  holdfast_volumes_stalled: gauge('leader', 'Attached volumes that have made no progress for a minute.'),
 
   // Security.
   holdfast_access_denied_total: counter(

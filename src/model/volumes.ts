@@ -6,6 +6,12 @@ import { quote } from './names.ts'
 /** The cluster version that volumes need. */
 export const volumesVersion = 3
 
+/** From this cluster version on, a client stores why its requests fail or wait. */
+export const obstaclesVersion = 7
+
+/** The field of the user metadata that holds the JSON of a head or fence. */
+export const recordField = 'volume'
+
 /** The states that are stored. */
 export const volumeStates = ['creating', 'ready', 'deleting'] as const
 export type VolumeState = (typeof volumeStates)[number] | 'unreadable'

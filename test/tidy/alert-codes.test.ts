@@ -24,6 +24,7 @@ const codesOfAlerts: Readonly<Record<string, readonly [HealthCodeName, ...Health
   HoldfastClockOff: ['CLOCK_SKEW'],
   HoldfastClockUnconfirmed: ['CLOCK_UNCONFIRMED'],
   HoldfastTaskFailing: ['TASK_FAILING', 'TASK_STALLED', 'TASK_STOPPED'],
+  HoldfastVolumeStalled: ['VOLUME_STALLED'],
   HoldfastSpaceLow: ['SPACE_LOW', 'META_FILLING_UP'],
   HoldfastDisksFailing: ['DISK_FAILED', 'DISK_READ_ONLY', 'DISK_SUSPECT'],
   HoldfastDisksFull: ['SPACE_LOW'],

@@ -11,7 +11,7 @@ import {
   objectRecord,
 } from '../../core/meta/schema/records.ts'
 import type { KvEntry } from '../../ports/kv.ts'
-import { recordField } from '../../sdk/volumes/store-objects.ts'
+import { recordField } from '../../model/volumes.ts'
 import type { Batches, Table } from '../types.ts'
 import { letterOf } from './prefixes.ts'
 

@@ -15,6 +15,7 @@ import { type PutFlags, putOptions } from '../put-options.ts'
 import { exportImage } from './export-image.ts'
 import { ExportLosses } from './export-losses.ts'
 import { importImage } from './import-image.ts'
+import { addReleaseCommand } from './release-command.ts'
 import { showVolume, showVolumes } from './tables.ts'
 
 type CreateFlags = CommonOptions & Pick<PutFlags, 'replicas' | 'write'> & { readonly size?: string }
@@ -214,4 +215,5 @@ export function addVolumeCommands(program: Command, surroundings: Surroundings):
   addBasics(parent, surroundings)
   addCopies(parent, surroundings)
   addTransfers(parent, surroundings)
+  addReleaseCommand(parent, surroundings)
 }

@@ -59,6 +59,8 @@ export interface FenceRecord {
   /** Totals of the layers and log records. */
   readonly objects: number
   readonly bytes: number
+  /** From cluster version 7: the code of the error for which the writer's requests fail or wait. */
+  readonly obstacle?: string
 }
 
 export const emptyFence: FenceRecord = { commits: 0, objects: 0, bytes: 0 }

@@ -12,12 +12,15 @@ import type { NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods } from '../../wire/methods.ts'
 import type { AppliedReply, LeaderLoss } from '../common/types.ts'
+import { StallWatch } from '../volumes/stall-watch.ts'
 import { Leadership } from './leadership.ts'
 import { BrokenAssertions } from './runtime/broken-assertions.ts'
 import { type ControlDeps, notLeader, LeaderContext } from './runtime/leader-context.ts'
 
-/** Nothing runs before `becomeLeader`. */
+/** No controller runs before `becomeLeader`. */
 export class Control {
+  /** Unlike the controllers, it runs on every member. */
+  readonly stalls: StallWatch
   readonly #env: Env
   readonly #deps: ControlDeps
   readonly #config: MetaConfig
@@ -31,6 +34,7 @@ export class Control {
     this.#deps = deps
     this.#config = config
     this.#assertions = new BrokenAssertions(env)
+    this.stalls = new StallWatch(env, deps)
   }
 
   /** Registers the NodeControl service. */
@@ -57,6 +61,7 @@ export class Control {
     // Callers await `loaded` when they need it. A term that ends before then is not an error.
     leadership.loaded.then(() => this.#loaded.add(leadership)).catch(() => undefined)
     this.#leadership = leadership
+    this.stalls.rescan()
   }
 
   stepDown(): void {
@@ -70,12 +75,13 @@ export class Control {
   onApplied(_index: number, results: readonly AppliedReply[]): void {
     const leadership = this.#leadership
     leadership?.context.guard('follow the applied entries', () => leadership.onApplied(results))
+    this.stalls.applied(results)
   }
 
   stop(): Promise<void> {
     this.#stopped = true
     this.stepDown()
-    return Promise.resolve()
+    return this.stalls.stop()
   }
 
   /** The controllers of the current term; undefined on a node that does not lead. */

@@ -53,6 +53,10 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   // The delay joins the buckets of one mistake in one message. No drill explains it, so it is not `urgent`.
   MASS_DELETE: { delayMs: 15_000, isEvent: true },
 
+  // The finding has already waited for a minute.
+  VOLUME_STALLED: after(0),
+  VOLUME_ABANDONED: reminder,
+
   ALERT_FAILING: after(5 * minute),
   TASK_STOPPED: after(minute),
   TASK_FAILING: after(5 * minute),

@@ -140,6 +140,11 @@ export interface Volumes {
   /** Deletes a volume or snapshot. Its snapshots and clones stay. */
   delete(name: string, options?: DeleteVolumeOptions): Promise<void>
   /**
+   * Ends the attachment of a client that stays silent for 15 s, and fences it. Its unflushed writes are lost. Resolves to
+   * false if the volume is not attached. Rejects with CONDITION_FAILED and the reason `attached` if the client is alive.
+   */
+  release(name: string, options?: CallLimits): Promise<boolean>
+  /**
    * Attaches a volume to this client alone. A snapshot may be open in any number of clients.
    *
    * Rejects with CONDITION_FAILED and the reason `attached` if another client has the volume, or ended in `write-back`

@@ -5,7 +5,7 @@ import { pageSumsVersion } from '../../core/volume/page-sums.ts'
 import type { Attachment, Head } from '../../core/volume/records.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import type { AttachMode } from '../../model/volumes.ts'
+import { type AttachMode, obstaclesVersion } from '../../model/volumes.ts'
 import type { OpenVolumeOptions } from '../api/volume-types.ts'
 import { abortReason, Scope, sleep, throwIfAborted } from '../call/scope.ts'
 import { replayLog, stackLog } from './engine/replay.ts'
@@ -137,8 +137,11 @@ export async function load(
     state.load(listing)
     state.writesPageSums = mode !== 'read-only' && (await env.objects.reaches(pageSumsVersion, scope.signal))
     await (mode === 'read-only' ? stackLog(state, onLostFlush) : Promise.all([replayLog(state), state.space.refresh()]))
+    const reports = writer !== undefined && (await env.objects.reaches(obstaclesVersion, scope.signal))
     throwIfAborted(scope.signal)
-    return new OpenVolume({ state, size: head.size, mode, scope, retry, writer })
+    const volume = new OpenVolume({ state, size: head.size, mode, scope, retry, writer })
+    if (reports) writer.fence.isDirty = () => volume.isDirty
+    return volume
   } catch (error) {
     scope.abort(new StoreError('CANCELLED', `volume ${name} could not be opened`))
     state.release()

@@ -17,7 +17,7 @@ import { limits } from '../../model/limits.ts'
 import { abortReason, type Scope, throwIfAborted } from '../call/scope.ts'
 import { findRecords, hasCode, type VolumeRecords } from './heads.ts'
 import type { DataObject, Guard, ObjectChange, Pieces, RecordChange, VolumeEnv } from './object-port.ts'
-import type { Retry } from './outages.ts'
+import { failureLastsMs, isFull, type Retry } from './outages.ts'
 
 /** The changes of one commit, besides the fence record. */
 export const changesMax: number = limits.commitObjectsMax - 1
@@ -75,6 +75,10 @@ export class Fence {
   #confirmedMs = Number.NEGATIVE_INFINITY
   /** When the last commit began that succeeded. */
   committedMs: number
+  /** Set if commits may tell the cluster why requests fail or wait. It says whether any write is unflushed. */
+  isDirty: (() => boolean) | undefined
+  /** The last refusal for lack of space, unless data was stored since. */
+  #refusal: { readonly code: string; readonly atMs: number } | undefined
 
   /** A failure aborts `scope` with its reason. */
   constructor(env: VolumeEnv, records: VolumeRecords, token: string, scope: Scope, retry: Retry) {
@@ -126,7 +130,9 @@ export class Fence {
     const options = { signal, replicas, write, guard, freesSpace: commit.freesSpace }
     try {
       await this.#retry(() => this.#env.objects.commit(changesOf(commit), options), signal)
+      if (commit.puts?.length) this.#refusal = undefined
     } catch (error) {
+      if (isFull(error)) this.#refusal = { code: error.code, atMs: this.#env.clock.monotonicMs() }
       // A deleted volume fails the checks that come before the guard.
       if (hasCode(error, 'NOT_FOUND')) await this.confirm()
       throw signal.aborted ? abortReason(signal) : error
@@ -134,7 +140,8 @@ export class Fence {
   }
 
   async #send(commit: FencedCommit, send: (record: RecordChange) => Promise<number>): Promise<void> {
-    const next = after(this.#record, commit)
+    const obstacle = this.#obstacle()
+    const next = { ...after(this.#record, commit), ...(obstacle && { obstacle }) }
     for (let isDone = false; !isDone; ) {
       throwIfAborted(this.#scope.signal)
       if ((commit.deletes?.length ?? 0) > 0) this.checkNotHeld()
@@ -153,6 +160,14 @@ export class Fence {
       }
     }
     commit.applied?.()
+  }
+
+  /** Heartbeats need no storage node, so they go on while the volume is unusable. A refused merge holds up no user. */
+  #obstacle(): string | undefined {
+    if (this.isDirty === undefined) return undefined
+    const refusal = this.#refusal
+    const isRecent = refusal !== undefined && this.#env.clock.monotonicMs() - refusal.atMs < failureLastsMs
+    return isRecent && this.isDirty() ? refusal.code : this.#retry.waitsFor?.()
   }
 
   #change(record: FenceRecord): RecordChange {

@@ -1,14 +1,20 @@
 /** Waits out an outage. A filesystem takes an I/O error as damage, so a volume retries for as long as that can help. */
 
 import { Backoff } from '../../base/backoff.ts'
-import { asStoreError, isStoreError, type StoreError } from '../../model/errors.ts'
+import { asStoreError, type ErrorCode, isStoreError, type StoreError } from '../../model/errors.ts'
 import { sleep, throwIfAborted } from '../call/scope.ts'
 import type { VolumeEnv } from './object-port.ts'
 
 /** Runs `work`, and may run it again after a failure. `signal` ends the waiting. */
-export type Retry = <T>(work: () => Promise<T>, signal: AbortSignal) => Promise<T>
+export interface Retry {
+  <T>(work: () => Promise<T>, signal: AbortSignal): Promise<T>
+  /** The code of the error for which some work is being repeated. */
+  readonly waitsFor?: () => ErrorCode | undefined
+}
 
 const warnEveryMs = 30_000
+/** Longer than the client's own retries. An attempt that has run for this long is a large merge that makes progress. */
+export const failureLastsMs = 45_000
 /** How long a read waits for nodes that are down and have the only replicas. They may never return. */
 const replicasAwayMs = 600_000
 
@@ -24,26 +30,37 @@ export const noRetry: Retry = (work) => work()
 
 export function retryOutages({ clock, entropy, log }: VolumeEnv, volume: string): Retry {
   let warnedMs = Number.NEGATIVE_INFINITY
-  return async (work, signal) => {
+  const failures = new Map<Backoff, { readonly code: ErrorCode; readonly atMs: number }>()
+  const waitsFor = (): ErrorCode | undefined =>
+    [...failures.values()].find(({ atMs }) => clock.monotonicMs() - atMs < failureLastsMs)?.code
+  const retry: Retry = async (work, signal) => {
     let backoff: Backoff | undefined
     let awaySinceMs: number | undefined
-    for (;;) {
-      try {
-        return await work()
-      } catch (error) {
-        throwIfAborted(signal)
-        const failure = asStoreError(error, `volume ${volume}`)
-        if (failure.details.reason === 'replicas-away') {
-          awaySinceMs ??= clock.monotonicMs()
-          if (clock.monotonicMs() - awaySinceMs >= replicasAwayMs) throw failure
-        } else if (!failure.retryable || failure.code === 'CORRUPT' || isFull(failure)) throw failure
-        if (clock.monotonicMs() - warnedMs >= warnEveryMs) {
-          warnedMs = clock.monotonicMs()
-          log.warn('volume waits for the cluster', { volume, reason: failure.message })
+    try {
+      for (;;) {
+        try {
+          return await work()
+        } catch (error) {
+          throwIfAborted(signal)
+          const failure = asStoreError(error, `volume ${volume}`)
+          if (failure.details.reason === 'replicas-away') {
+            awaySinceMs ??= clock.monotonicMs()
+            if (clock.monotonicMs() - awaySinceMs >= replicasAwayMs) throw failure
+          } else if (!failure.retryable || failure.code === 'CORRUPT' || isFull(failure)) throw failure
+          if (clock.monotonicMs() - warnedMs >= warnEveryMs) {
+            warnedMs = clock.monotonicMs()
+            log.warn('volume waits for the cluster', { volume, reason: failure.message })
+          }
+          backoff ??= new Backoff({ firstMs: 100, maxMs: 2_000 })
+          // With a time to retry, the nodes that have space are only away.
+          const code = failure.code === 'NO_SPACE' ? 'NO_PLACEMENT' : failure.code
+          failures.set(backoff, { code, atMs: clock.monotonicMs() })
+          await sleep(clock, backoff.next(entropy.unit()), signal)
         }
-        backoff ??= new Backoff({ firstMs: 100, maxMs: 2_000 })
-        await sleep(clock, backoff.next(entropy.unit()), signal)
       }
+    } finally {
+      if (backoff !== undefined) failures.delete(backoff)
     }
   }
+  return Object.assign(retry, { waitsFor })
 }

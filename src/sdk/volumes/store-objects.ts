@@ -4,6 +4,7 @@ import { concatBytes } from '../../base/bytes.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { volumesBucket as bucket } from '../../model/names.ts'
+import { recordField } from '../../model/volumes.ts'
 import type { CommitOperation } from '../api/types.ts'
 import { present } from '../call/required-fields.ts'
 import type { ObjectDeps, Objects } from '../objects.ts'
@@ -13,7 +14,6 @@ import { Commits } from '../write/commits.ts'
 import type { CommitOptions, DataObject, ObjectChange, ObjectPort } from './object-port.ts'
 import { KeptObjects } from './kept-objects.ts'
 
-export const recordField = 'volume'
 const inMemoryBytesMax = 256 * 1024
 
 function operationOf(change: ObjectChange, { replicas, write }: CommitOptions): CommitOperation {

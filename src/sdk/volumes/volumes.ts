@@ -19,6 +19,7 @@ import { WriteBuffer } from './engine/write-buffer.ts'
 import { changeHead, checkReady, entryOf, readRecords } from './heads.ts'
 import { copyVolume, createVolume, deleteVolume } from './lifecycle.ts'
 import type { VolumeEnv } from './object-port.ts'
+import { releaseVolume } from './stalls/release.ts'
 import { listVolumes } from './unreadable.ts'
 
 export interface VolumesOptions {
@@ -148,6 +149,10 @@ export function createVolumes(base: VolumeEnv, { write, tuning }: VolumesOptions
         await checkDeletedName(env, name, signal)
         await deleteVolume(env, name, options.force === true, signal)
       })
+    },
+    release: async (name, options = {}) => {
+      checkName(name)
+      return call(options, 'release a volume', (signal) => releaseVolume(env, name, signal))
     },
     open: async (name, options = {}) => {
       checkName(name)

@@ -130,6 +130,7 @@ export class FakeVolumes implements Volumes {
   readonly create: () => never = unsupported
   readonly resize: () => never = unsupported
   readonly snapshot: () => never = unsupported
+  readonly release: () => never = unsupported
   readonly clone: () => never = unsupported
   readonly delete: () => never = unsupported
 

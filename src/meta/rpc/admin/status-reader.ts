@@ -11,10 +11,14 @@ import { erasureTotals } from '../../control/status/erasure-totals.ts'
 import type { MetaMachine } from '../../state/machine.ts'
 import { composeStatus, type StatusSources } from './status.ts'
 import type { Rights } from '../../access/rights.ts'
+import type { StallWatch } from '../../volumes/stall-watch.ts'
 
 const hungWaitMs = 500
 
-type Sources = StatusSources & { readonly machine: Pick<MetaMachine, 'queries'> }
+type Sources = StatusSources & {
+  readonly machine: Pick<MetaMachine, 'queries'>
+  readonly control: { readonly stalls: Pick<StallWatch, 'findings'> }
+}
 
 interface Scanned {
   readonly control: Parameters<typeof composeStatus>[1]
@@ -38,11 +42,17 @@ export class StatusReader {
       throw new StoreError('IO', `meta ${id} cannot append to its log, because ${logFaults[fault ?? 'failing']}`)
     }
     const status = composeStatus(this.#sources, this.#last.control)
+    // Added here, because the names depend on the reader. The leader's checks for a roll or a drill do not see them.
+    const volumes = this.#sources.control.stalls.findings(rights)
+    const [stalled] = volumes.codes
+    const degraded = stalled &&
+      status.verdict === 'healthy' && { verdict: 'degraded', summary: `degraded: ${stalled.summary}` }
     const notices = [
       ...leader.massDeletes.notices(rights, this.#last.control.jobs?.archives ?? []),
       ...(status.notices ?? []),
+      ...volumes.notices,
     ]
-    return { ...status, notices, ...this.#last.totals }
+    return { ...status, ...degraded, codes: [...(status.codes ?? []), ...volumes.codes], notices, ...this.#last.totals }
   }
 
   async #scan(leader: Leadership): Promise<void> {

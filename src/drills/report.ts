@@ -12,6 +12,7 @@ import type {
   TimelinePoint,
   TotalLoss,
   VolumeTakeover,
+  VolumeUse,
 } from './types.ts'
 
 /** "2026-12-21 14:05:09", in UTC. The formatter is slow to create, so it is not created when the module loads. */
@@ -92,6 +93,11 @@ function takeoverLines({ load, verified }: DrillReport, takeover: VolumeTakeover
   ]
 }
 
+function volumeLine({ writes, flushes, longestGapMs, verifiedSectors, lost }: VolumeUse): string {
+  const outcome = lost.length === 0 ? 'all are intact' : `${lost.length} HAVE A WRONG CONTENT`
+  return `A volume took ${writes} writes and ${flushes} flushes, and its longest pause was ${showSpan(longestGapMs)}. Of ${verifiedSectors} sectors, ${outcome}.`
+}
+
 function conversionLine({ scheme, stripesAtKill, pendingBytesAtKill, stripesAtEnd }: ConversionLoss): string {
   const end =
     stripesAtEnd === null ? 'The conversion did not end.' : `The conversion ended with ${stripesAtEnd} stripes.`
@@ -166,6 +172,7 @@ export function loadLines(report: DrillReport): string[] {
     ...(metadataLoss === undefined ? [] : metadataLossLines(metadataLoss)),
     ...(totalLoss === undefined ? [] : totalLossLines(totalLoss)),
     clients,
+    ...(report.volume === undefined ? [] : [volumeLine(report.volume)]),
     `Read back and verified byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted objects stayed deleted. ${lost === 0 ? `Nothing ${(metadataLoss ?? totalLoss) === undefined ? '' : 'else '}was lost.` : `${lost} OBJECTS DO NOT MATCH WHAT WAS ACKNOWLEDGED.`}`,
   ]
 }

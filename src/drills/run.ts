@@ -307,6 +307,7 @@ class Drill {
     // Try twice, because the Ctrl-C that ends a drill may also kill the command that undoes a fault.
     await this.#undo(stage, () => stage.restore().catch(() => stage.restore()))
     await this.#undo(stage, () => this.#load.remove())
+    for (const cleanUp of stage.cleanUps) await this.#undo(stage, cleanUp)
     if (this.#signal.aborted) return
     await this.#undo(stage, async () => {
       await stage.untilHealthy().catch((error: unknown) => {
@@ -339,6 +340,8 @@ class Drill {
     const checks = this.#checks(baseline, recovery)
     const failures = [...stage.failures]
     if (verified.lost.length > 0) failures.push(`${verified.lost.length} objects do not match what was acknowledged`)
+    const sectors = stage.volume?.lost ?? []
+    if (sectors.length > 0) failures.push(`${sectors.length} sectors of the volume have a wrong content`)
     for (const check of checks) if (check.verdict === 'failed') failures.push(`${check.name} is out of tolerance`)
     const zones = new Set(nodes.map(({ zone }) => zone)).size
     const machines = new Set(nodes.map(({ machine }) => machine)).size
@@ -353,7 +356,8 @@ class Drill {
         errors: since(stage.t0MonotonicMs, this.#load.errors),
         longestGapMs: series.longestGapMs(stage.t0MonotonicMs, recovery.toMs),
       },
-      verified,
+      verified: { ...verified, lost: [...verified.lost, ...sectors] },
+      ...(stage.volume && { volume: stage.volume }),
       ...(stage.conversion && { conversion: stage.conversion }),
       ...(stage.metadataLoss && { metadataLoss: stage.metadataLoss }),
       series: series.columns(baseline.fromMs, recovery.toMs, stage.t0MonotonicMs),

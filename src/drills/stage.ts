@@ -17,7 +17,7 @@ import type { Load } from './load.ts'
 import type { DiskBackups } from './metadata/disk-backups.ts'
 import type { Recorder } from './recorder.ts'
 import { firstProblem } from '../core/drills/state.ts'
-import type { ConversionLoss, MetadataLoss, TimelineName } from './types.ts'
+import type { ConversionLoss, MetadataLoss, TimelineName, VolumeUse } from './types.ts'
 
 const pollMs = 100
 /** The timeout of a status call. */
@@ -75,6 +75,9 @@ export class Stage {
   readonly failures: string[] = []
   conversion: ConversionLoss | undefined
   metadataLoss: MetadataLoss | undefined
+  volume: VolumeUse | undefined
+  /** They run on a live cluster after the faults are undone. */
+  readonly cleanUps: (() => Promise<void>)[] = []
   #over = false
 
   constructor(parts: StageParts) {

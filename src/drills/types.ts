@@ -134,6 +134,17 @@ export interface VolumeTakeover {
   readonly verifiedSectors: number
 }
 
+/** The volume that was in use during the fault of a live drill. */
+export interface VolumeUse {
+  readonly writes: number
+  readonly flushes: number
+  /** The longest time without a successful request. */
+  readonly longestGapMs: number
+  readonly verifiedSectors: number
+  /** The sectors with a wrong content. `verified.lost` has them too. */
+  readonly lost: readonly string[]
+}
+
 /** The figures of the drill lose-stripe-nodes. */
 export interface ConversionLoss {
   /** `K+M`. */
@@ -215,6 +226,8 @@ export interface DrillReport {
   readonly siteLoss?: SiteLoss
   /** Only in a report of kill-volume-gateway, which has no `checks`. */
   readonly takeover?: VolumeTakeover
+  /** Only in a report of a live drill that loses a machine, if its key may create a volume. */
+  readonly volume?: VolumeUse
   /** Only in a report of lose-stripe-nodes. */
   readonly conversion?: ConversionLoss
   /** Only in a report of lose-metadata. Its `lostWrites` are expected, and are not in `verified.lost`. */

@@ -3,7 +3,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { backupFolderName } from '../../src/server/backups/names.ts'
-import { type ExportRun, type ExportSource, withDamagedMiddle } from '../../src/sim/claims/testbed.ts'
+import { type ExportNames, type ExportRun, type ExportSource, withDamagedMiddle } from '../../src/sim/claims/testbed.ts'
 import { contentTypeOf } from '../../src/sim/undo/past.ts'
 import { runCli } from '../support/processes.ts'
 import { untilJournaled } from '../support/server/journal.ts'
@@ -45,7 +45,7 @@ export class RepeatedExport {
   }
 
   /** Every source but `all disks` has only the disks of `machine`. */
-  async run(bucket: string, source: ExportSource, machine: TestMachine): Promise<ExportRun> {
+  async run({ bucket, volume }: ExportNames, source: ExportSource, machine: TestMachine): Promise<ExportRun> {
     const [cluster, into] = [this.#cluster, join(this.#root, 'files')]
     const disks = (source === 'all disks' ? cluster.disks : cluster.disksOf(machine)).map((disk, at) =>
       this.#viewOf(disk, source, join(this.#root, `disk-${at}`)),
@@ -54,6 +54,7 @@ export class RepeatedExport {
     const { code, stderr } = await runCli([
       'export',
       bucket,
+      `_volumes/${volume}`,
       '--disk',
       ...disks,
       '--into',
@@ -66,7 +67,8 @@ export class RepeatedExport {
     const folder = join(into, bucket)
     const paths = readdirSync(folder).flatMap((name) => pathsIn(join(folder, name), /./))
     const contents = paths.map((path) => [relative(folder, path), contentTypeOf(readFileSync(path))] as const)
-    return { failure: undefined, files: Object.fromEntries(contents) }
+    const image = readFileSync(join(into, '_volumes', `${volume}.img`))
+    return { failure: undefined, files: Object.fromEntries(contents), image }
   }
 
   /** A directory with links to the disk's data, and with other backups and journals. */

@@ -3,10 +3,13 @@
 import { expect } from 'chai'
 import { nodeCrypto } from '../../src/drivers/system/crypto.ts'
 import { StoreError } from '../../src/model/errors.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { claims } from '../../src/sim/claims/claims.ts'
 import type { ClaimsPlan, FirstFault } from '../../src/sim/claims/plan.ts'
 import { type CommandResult, judgeResult } from '../../src/sim/claims/result.ts'
 import { ClaimsScenario } from '../../src/sim/claims/scenario.ts'
+import { JudgedVolume } from '../../src/sim/claims/volume.ts'
+import { Seeded } from '../../src/sim/world/seed.ts'
 import { turns } from '../../tools/turns.ts'
 
 describe('sim: the rule for results', () => {
@@ -30,6 +33,33 @@ describe('sim: the rule for results', () => {
   })
 })
 
+describe("sim: the judge's volume", () => {
+  /** The difference after one flush and a crash. */
+  async function differenceOn(isHonest: boolean): Promise<string | undefined> {
+    const disk = new Uint8Array(128 * 1024)
+    const open = async (): Promise<unknown> => {
+      const cache = disk.slice()
+      return {
+        write: async (offset: number, bytes: Uint8Array) => cache.set(bytes, offset),
+        flush: async () => isHonest && disk.set(cache),
+        read: async () => cache,
+        close: async () => undefined,
+      }
+    }
+    const store = { volumes: { open } } as unknown as Store
+    const sleep = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+    const volume = new JudgedVolume({ store, nowMs: () => 1, sleep }, new Seeded(1))
+    await volume.use()
+    await volume.crash()
+    return volume.check()
+  }
+
+  it('finds a flushed write that is gone', async () => {
+    expect(await differenceOn(true)).to.equal(undefined)
+    expect(await differenceOn(false)).to.match(/^block \d+ of volume judged lacks the flushed write \d$/)
+  })
+})
+
 describe('sim: claims', function () {
   this.timeout(120_000)
 
@@ -45,6 +75,12 @@ describe('sim: claims', function () {
       /dies, \S+ dies, disk replace .*; 1 tests of lost disks$/,
     )
   })
+
+  for (const loss of ['lost machines', 'lost metadata', 'a lost site']) {
+    it(`keeps the flushed writes of a volume in use through ${loss}`, async () => {
+      expect(await run(loss, { disks: [1, 1, 1] })).to.match(new RegExp(`; 1 tests of ${loss}$`))
+    })
+  }
 
   it('reverts a whole mass delete while a dead disk waits for room', async () => {
     expect(await run('wrong deletes', { roomMiB: 14 }, 'disk')).to.match(/revert kept\/, .*; 1 tests of wrong deletes$/)

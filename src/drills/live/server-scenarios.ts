@@ -7,6 +7,7 @@ import type { Targets } from '../../model/drills/live.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Scenario } from '../scenario.ts'
 import { loseForAWhile, scenarios } from '../scenarios.ts'
+import { withVolume } from './volume-user.ts'
 
 type Change = (usual: Scenario) => Partial<Scenario>
 
@@ -15,8 +16,9 @@ function withGateways({ nodes, gateways }: ClusterStatus, hit: Targets): Targets
   return { ...hit, gateways: gateways.filter((one) => one.machine === machine).map(({ id }) => id) }
 }
 
-const wholeMachine: Change = ({ selectTargets, about }) => ({
-  about: `${about}; its S3 gateway fails too`,
+const wholeMachine: Change = ({ selectTargets, about, play }) => ({
+  about: `${about}; its S3 gateway fails too, and a volume is in use`,
+  play: withVolume(play),
   selectTargets: (status, seed) => withGateways(status, selectTargets(status, seed)),
 })
 

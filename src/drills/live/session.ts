@@ -8,6 +8,7 @@ import { removeBucket } from '../load.ts'
 import { type DrillWorld, runDrill } from '../run.ts'
 import type { Scenario } from '../scenario.ts'
 import type { DrillEvent, DrillReport, DrillRequest } from '../types.ts'
+import { removeVolume } from './volume-user.ts'
 
 const endMs = 20_000
 
@@ -52,8 +53,10 @@ export async function runInSession(
   keepRenewed(world, session, ended.signal).catch((error: unknown) => ended.abort(error))
   let report: DrillReport | undefined
   try {
-    for (const bucket of session.abortedIds.map(bucketOf))
+    for (const bucket of session.abortedIds.map(bucketOf)) {
       await removeBucket(world.store, bucket).catch(noteFailure(`remove the bucket ${bucket} of an earlier drill`))
+      await removeVolume(world.store, bucket).catch(noteFailure(`remove the volume ${bucket} of an earlier drill`))
+    }
     const either = AbortSignal.any([signal, ended.signal])
     report = await runDrill({ ...world, bucket: bucketOf(session.id) }, scenario, request, watch, either)
     return report

@@ -14,7 +14,6 @@ import { type LoadSlice, sliceMs } from '../types.ts'
 import { Ledger, sectorBytes } from './ledger.ts'
 
 const workers = 4
-const everyMs = 10
 const rangeSectors = 4096
 const strideSectors = 2 ** 30 / sectorBytes
 const writeSectorsMax = 64
@@ -30,6 +29,8 @@ export interface BlockDevice {
   close(): void
 }
 
+export type BlockCalls = Pick<BlockDevice, 'read' | 'write' | 'flush'>
+
 /** All times are on the monotonic clock. */
 export class BlockLoad {
   readonly ledger = new Ledger()
@@ -40,6 +41,9 @@ export class BlockLoad {
   readonly errors: { readonly atMs: number; readonly text: string }[] = []
   /** Called after each successful flush. */
   onFlush: (() => void) | undefined
+  /** Called after each successful write. */
+  onWrite: (() => void) | undefined
+  readonly #everyMs: number
   readonly #clock: Clock
   readonly #random: Prng
   readonly #onSlice: (slice: LoadSlice) => void
@@ -48,7 +52,8 @@ export class BlockLoad {
   #isRunning = false
   #work: Promise<unknown> = Promise.resolve()
 
-  constructor(clock: Clock, seed: number, onSlice: (slice: LoadSlice) => void) {
+  constructor(clock: Clock, seed: number, onSlice: (slice: LoadSlice) => void, everyMs = 10) {
+    this.#everyMs = everyMs
     this.#clock = clock
     this.#random = new Prng(seed)
     this.#onSlice = onSlice
@@ -57,7 +62,7 @@ export class BlockLoad {
     this.#tick()
   }
 
-  start(device: BlockDevice, signal: AbortSignal): void {
+  start(device: BlockCalls, signal: AbortSignal): void {
     this.#isRunning = true
     const all = Array.from({ length: workers }, (_, worker) => this.#runWorker(device, worker, signal))
     this.#work = Promise.allSettled(all)
@@ -75,7 +80,7 @@ export class BlockLoad {
   }
 
   /** Commits a write to a sector that no worker uses. A flush alone might succeed without reaching the cluster. */
-  async probe(device: BlockDevice): Promise<void> {
+  async probe(device: BlockCalls): Promise<void> {
     await this.#timed(async () => {
       await this.#write(device, rangeSectors, 1)
       await this.#flush(device)
@@ -83,7 +88,7 @@ export class BlockLoad {
   }
 
   /** Checks every sector that the load may have written. Returns their number. */
-  async verify(device: BlockDevice): Promise<number> {
+  async verify(device: BlockCalls): Promise<number> {
     const count = rangeSectors + 1
     for (let worker = 0; worker < workers; worker++) {
       await this.#timed(() => this.#read(device, worker * strideSectors, count))
@@ -97,7 +102,7 @@ export class BlockLoad {
     this.#timer = this.#clock.after(sliceMs, () => this.#tick())
   }
 
-  async #runWorker(device: BlockDevice, worker: number, signal: AbortSignal): Promise<void> {
+  async #runWorker(device: BlockCalls, worker: number, signal: AbortSignal): Promise<void> {
     const random = new Prng(this.#random.next())
     while (this.#isRunning) {
       const count = 1 + random.below(writeSectorsMax)
@@ -107,7 +112,7 @@ export class BlockLoad {
         if (dice < 0.6) return this.#write(device, first, count)
         return dice < 0.9 ? this.#read(device, first, count) : this.#flush(device)
       })
-      await sleep(this.#clock, everyMs, signal)
+      await sleep(this.#clock, this.#everyMs, signal)
     }
   }
 
@@ -124,20 +129,21 @@ export class BlockLoad {
     }
   }
 
-  async #write(device: BlockDevice, first: number, count: number): Promise<void> {
+  async #write(device: BlockCalls, first: number, count: number): Promise<void> {
     const write = this.ledger.write(first, count)
     await device.write(first * sectorBytes, write.bytes)
     write.acknowledged()
     this.counts.writes++
     this.counts.bytes += write.bytes.length
+    this.onWrite?.()
   }
 
-  async #read(device: BlockDevice, first: number, count: number): Promise<void> {
+  async #read(device: BlockCalls, first: number, count: number): Promise<void> {
     this.ledger.check(first, await device.read(first * sectorBytes, count * sectorBytes))
     this.counts.reads++
   }
 
-  async #flush(device: BlockDevice): Promise<void> {
+  async #flush(device: BlockCalls): Promise<void> {
     const flush = this.ledger.flush()
     await device.flush()
     flush.acknowledged()

@@ -41,6 +41,8 @@ export class Ledger {
   /** The sectors that had unflushed writes at the crash and were not read since. */
   readonly #unsure = new Set<number>()
   readonly #lost = new Map<number, string>()
+  /** The sectors whose last write has no reply yet. */
+  readonly #unanswered = new Set<number>()
   #count = 0
 
   /** One line for each sector that had a wrong content. */
@@ -56,11 +58,15 @@ export class Ledger {
       bytes.set(sectorOf(sector, write), (sector - first) * sectorBytes)
       this.#writes.set(sector, [...this.#writesOf(sector), write])
       this.#unsure.delete(sector)
+      this.#unanswered.add(sector)
     }
     return {
       bytes,
       acknowledged: () => {
-        for (let sector = first; sector < first + count; sector++) this.#unflushed.set(sector, write)
+        for (let sector = first; sector < first + count; sector++) {
+          this.#unflushed.set(sector, write)
+          this.#unanswered.delete(sector)
+        }
       },
     }
   }
@@ -72,16 +78,27 @@ export class Ledger {
       acknowledged: () => {
         for (const [sector, write] of covered) {
           const kept = this.#writesOf(sector).filter((other) => other >= write)
-          this.#writes.set(sector, kept)
+          if (kept.length > 0) this.#writes.set(sector, kept)
           if (this.#unflushed.get(sector) === write) this.#unflushed.delete(sector)
         }
       },
     }
   }
 
+  /** Only the writes without a reply may be gone now. Returns the number of sectors with an answered, unflushed write. */
+  disconnected(): number {
+    for (const sector of this.#unanswered) {
+      this.#writes.set(sector, this.#writesOf(sector).slice(-2))
+      this.#unsure.add(sector)
+    }
+    this.#unanswered.clear()
+    return this.#unflushed.size
+  }
+
   /** Unflushed writes may be gone now, and no later flush covers them. Returns the number of their sectors. */
   crashed(): number {
     this.#unflushed.clear()
+    this.#unanswered.clear()
     for (const [sector, writes] of this.#writes) if (writes.length > 1) this.#unsure.add(sector)
     return this.#unsure.size
   }

@@ -7,7 +7,7 @@ import type { RecoveryContext } from '../recovery/context.ts'
 import type { SimServer } from '../recovery/server.ts'
 import { contentTypeOf } from '../undo/past.ts'
 import { SimDirectory } from '../world/directories.ts'
-import { type ExportRun, type ExportSource, withDamagedMiddle } from './testbed.ts'
+import { type ExportNames, type ExportRun, type ExportSource, withDamagedMiddle } from './testbed.ts'
 
 function damageJournal({ backups }: SimDirectory): void {
   for (const name of backups.names)
@@ -35,7 +35,7 @@ export class SimExports {
   }
 
   /** Every source but `all disks` has only the disks of `machine`. */
-  async run(bucket: string, source: ExportSource, machine: SimServer): Promise<ExportRun> {
+  async run({ bucket, volume }: ExportNames, source: ExportSource, machine: SimServer): Promise<ExportRun> {
     const context = this.#context
     const working = (source === 'all disks' ? this.#servers : [machine]).flatMap(({ disks }) =>
       disks.filter((disk) => !disk.isDead),
@@ -54,7 +54,7 @@ export class SimExports {
       const own = [...files].filter(([name]) => name.startsWith(`${bucket}/`))
       const contents = own.map(([name, bytes]) => [name.slice(bucket.length + 1), contentTypeOf(bytes)] as const)
       const failure = isComplete ? undefined : (failures[0]?.reason ?? JSON.stringify(coverage))
-      return { failure, files: Object.fromEntries(contents) }
+      return { failure, files: Object.fromEntries(contents), image: files.get(`_volumes/${volume}`) }
     } catch (error) {
       if (!isStoreError(error) || error.code === 'INTERNAL') throw error
       return { failure: error.message, files: {} }

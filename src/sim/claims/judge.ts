@@ -9,6 +9,7 @@ import { type Claim, claims } from './claims.ts'
 import { judgeResult } from './result.ts'
 import type { Testbed } from './testbed.ts'
 import type { Trial } from './trial.ts'
+import { JudgedVolume } from './volume.ts'
 
 interface JudgeOptions {
   readonly bucket: string
@@ -19,6 +20,7 @@ interface JudgeOptions {
 
 export class Judge {
   readonly bucket: JudgedBucket
+  readonly volume: JudgedVolume
   /** Those whose loss the testbed can inflict. */
   readonly claims: readonly Claim[]
   readonly #testbed: Testbed
@@ -28,6 +30,7 @@ export class Judge {
     this.#testbed = testbed
     this.#options = options
     this.bucket = new JudgedBucket(testbed, options.random.fork('bucket'), options.bucket, options.objectBytes)
+    this.volume = new JudgedVolume(testbed, options.random.fork('volume'))
     this.claims = claims.filter(({ needs }) => testbed[needs] !== undefined)
   }
 
@@ -42,7 +45,11 @@ export class Judge {
       if (!hasSucceeded) count('commands that admitted a loss')
       return hasSucceeded
     }
-    await claim.test({ testbed, bucket, random, status, promise, count, judge })
+    try {
+      await claim.test({ testbed, bucket, volume: this.volume, random, status, promise, count, judge })
+    } finally {
+      await this.volume.crash()
+    }
     count(`tests of ${claim.loss}${promise === undefined ? ' without a promise' : ''}`)
   }
 }

@@ -91,6 +91,7 @@ export class ClaimsScenario extends SimRun implements RecoveryContext {
     }
     await this.#testbed.untilUp()
     await this.#judge.bucket.create()
+    await this.#judge.volume.create()
     if (this.#plan.rounds.some(({ claim }) => claim.needs === 'withRestoredSite')) await this.#addArchive()
     this.#fill(this.#plan)
     await this.sleep(5000)

@@ -13,7 +13,7 @@ import { User } from '../recovery/user.ts'
 import { epochMs } from '../world/clock.ts'
 import type { Seeded } from '../world/seed.ts'
 import { SimExports } from './exports.ts'
-import type { ExportRun, ExportSource, Repair, Testbed } from './testbed.ts'
+import type { ExportNames, ExportRun, ExportSource, Repair, Testbed } from './testbed.ts'
 
 /** The time within which `status` must show a fault, and the advice must end it. */
 const patienceMs = 150_000
@@ -158,8 +158,8 @@ export class Servers implements Testbed {
   async loseAndRestoreMetadata(): Promise<void> {
     const [servers, operator] = [this.#servers, this.#operator]
     this.#context.tell('all metadata is lost')
-    await this.store.close()
     for (const server of servers) await server.end('power cut')
+    await this.store.close()
     for (const { data } of servers) data.at('meta').wipe()
     this.#off.clear()
     const isWhole = async ({ meta }: ClusterStatus): Promise<boolean> =>
@@ -171,7 +171,7 @@ export class Servers implements Testbed {
     await operator.resumeDeletes()
   }
 
-  exportDisks(bucket: string, source: ExportSource): Promise<ExportRun> {
-    return this.exports.run(bucket, source, this.#random.pick(this.#running))
+  exportDisks(names: ExportNames, source: ExportSource): Promise<ExportRun> {
+    return this.exports.run(names, source, this.#random.pick(this.#running))
   }
 }

@@ -16,11 +16,18 @@ export function withDamagedMiddle(bytes: Uint8Array): Uint8Array {
   return Uint8Array.from(bytes).fill(0xaa, middle, middle + 64)
 }
 
+export interface ExportNames {
+  readonly bucket: string
+  readonly volume: string
+}
+
 export interface ExportRun {
   /** Undefined if it exits with 0. */
   readonly failure: string | undefined
   /** `contentTypeOf` the file of each key. */
   readonly files: Facts
+  /** Of the volume. */
+  readonly image?: Uint8Array | undefined
 }
 
 export interface Testbed {
@@ -42,5 +49,5 @@ export interface Testbed {
   /** Restores the newest point of the archive on an empty machine. Rejects if the restore fails. */
   withRestoredSite?<T>(use: (store: Store) => Promise<T>): Promise<T>
   /** It may repeat an earlier export into the same directory. */
-  exportDisks?(bucket: string, source: ExportSource): Promise<ExportRun>
+  exportDisks?(names: ExportNames, source: ExportSource): Promise<ExportRun>
 }

@@ -5,10 +5,12 @@ import type { Seeded } from '../world/seed.ts'
 import type { JudgedBucket } from './bucket.ts'
 import type { CommandResult } from './result.ts'
 import type { Testbed } from './testbed.ts'
+import type { JudgedVolume } from './volume.ts'
 
 export interface Trial {
   readonly testbed: Testbed
   readonly bucket: JudgedBucket
+  readonly volume: JudgedVolume
   readonly random: Seeded
   /** It was read just before the loss. */
   readonly status: ClusterStatus

@@ -47,7 +47,7 @@ export function claims({ cluster, tally, random }: Context): Feature {
     sleep: (delayMs) => delay(delayMs),
     revert,
     loseMachines,
-    exportDisks: (bucket, source) => exports.run(bucket, source, dice.pick(cluster.running)),
+    exportDisks: (names, source) => exports.run(names, source, dice.pick(cluster.running)),
   }
   const judge = new Judge(testbed, {
     bucket: 'claims',
@@ -55,7 +55,7 @@ export function claims({ cluster, tally, random }: Context): Feature {
     random: dice,
     count: (one) => tally.count(one),
   })
-  const { bucket } = judge
+  const { bucket, volume } = judge
   const needing = (needs: Claim['needs']): Claim[] => judge.claims.filter((claim) => claim.needs === needs)
   const [[ofExport], [ofMachine]] = [needing('exportDisks'), needing('loseMachines')] as [[Claim], [Claim]]
   const cheap = needing('revert')
@@ -83,6 +83,7 @@ export function claims({ cluster, tally, random }: Context): Feature {
     },
     prepare: async () => {
       await bucket.create()
+      await volume.create()
       await exports.keepJournals()
     },
     loops: [{ pauseMs: 3000, step }],
@@ -92,7 +93,8 @@ export function claims({ cluster, tally, random }: Context): Feature {
       await judge.test(ofExport)
     },
     check: async (store) => {
-      const difference = async (): Promise<string | undefined> => bucket.compare(await bucket.read(store))
+      const difference = async (): Promise<string | undefined> =>
+        bucket.compare(await bucket.read(store)) ?? volume.compare(await volume.read(store))
       await judgeResult({ command: 'the load or the restore', failure: undefined, difference })
     },
   }

@@ -20,7 +20,8 @@ export function exportFiles({ cluster, tally }: Context): Feature {
     const { failed, gaps } = await exported(flags, [0, 6])
     if (failed > 0 || gaps.length > 0)
       throw new Error(`the export has ${failed} failures, and lacks ${JSON.stringify(gaps)}`)
-    const left = listOf(out)
+    // The judge of claims compares the image of its volume.
+    const left = listOf(out).filter(({ bucket }) => bucket !== '_volumes')
     const served: string[] = []
     for (const { name } of await store.buckets.list())
       for await (const { key } of store.list(name)) served.push(`${name}/${key}`)

@@ -44,8 +44,12 @@ describe('live drills on servers', function () {
 
   for (const { name } of serverScenarios) {
     it(`passes ${name}`, async () => {
-      const { timeline } = await passDrill(machine('a'), name)
+      const { timeline, volume } = await passDrill(machine('a'), name)
       expect(timeline[3]?.atMs, JSON.stringify(timeline)).to.be.above(0)
+      if (!name.startsWith('lose-machine')) return
+      expect(volume?.flushes).to.be.above(1)
+      expect(volume?.verifiedSectors).to.be.above(16_000)
+      expect(await machine('a').ok('volume ls')).to.include('no volumes')
     })
   }
 

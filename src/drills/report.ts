@@ -88,7 +88,7 @@ function takeoverLines({ load, verified }: DrillReport, takeover: VolumeTakeover
   return [
     `Outage: ${outageMs === null ? 'not measured' : showSpan(outageMs)}, from the kill to the first successful flush.`,
     `The client made ${load.puts} writes (${mib(load.acknowledgedBytes)}), ${flushes} flushes and ${load.gets} reads; ${load.failed} failed.`,
-    `Sectors with unflushed writes at the kill, which may hold the old or the new content: ${unflushedSectors}.`,
+    `Sectors with answered but unflushed writes at the kill, which only the spool had: ${unflushedSectors}.`,
     `Read back and verified byte for byte: ${verifiedSectors} sectors, ${mib(verified.bytes)}.${outcome}`,
   ]
 }
@@ -183,7 +183,7 @@ function aboutOf({ scenario: { about } }: DrillReport): string {
 
 export function verdictOf({ passed, failures, siteLoss, takeover, metadataLoss }: DrillReport): string {
   if (!passed) return `NOT passed: ${failures.join('; ')}`
-  if (takeover !== undefined) return 'passed: no flushed write was lost'
+  if (takeover !== undefined) return 'passed: the restart lost no answered write, and the takeover no flushed write'
   if (metadataLoss !== undefined) return 'passed: under 2 s of writes were lost, and all metrics are within tolerance'
   return `passed: nothing was lost and ${siteLoss === undefined ? 'all metrics are within tolerance' : 'both sites are equal'}`
 }

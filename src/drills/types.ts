@@ -129,7 +129,7 @@ export interface VolumeTakeover {
   /** From the kill to the first successful flush of a new write. Null if there was none. */
   readonly outageMs: number | null
   readonly flushes: number
-  /** Sectors with a write that no flush had covered at the kill. Such a write may be lost. */
+  /** Sectors with an answered write that no flush had covered at the first kill. */
   readonly unflushedSectors: number
   readonly verifiedSectors: number
 }

@@ -12,8 +12,8 @@ import type { Store } from '../../src/sdk/api/types.ts'
 
 type Sectors = Map<number, Uint8Array>
 
-function gatewayOn(disk: Sectors, isHonest: boolean): VolumeGateway {
-  const cache: Sectors = new Map(disk)
+/** A `cache` that outlives the gateway is its spool. */
+function gatewayOn(disk: Sectors, isHonest: boolean, cache: Sectors = new Map(disk)): VolumeGateway {
   let end: () => void
   const device: BlockDevice = {
     ended: new Promise((resolve) => {
@@ -52,23 +52,31 @@ function drill(start: (takeOver: boolean) => VolumeGateway): Promise<DrillReport
 }
 
 describe('drills: the verdict of kill-volume-gateway', () => {
-  it('passes if flushed writes survive', async () => {
-    const disk: Sectors = new Map()
-    const report = await drill(() => gatewayOn(disk, true))
+  it('passes if answered writes survive the restart, and flushed ones the takeover', async () => {
+    const [disk, spool]: [Sectors, Sectors] = [new Map(), new Map()]
+    const report = await drill((takeOver) => gatewayOn(disk, true, takeOver ? undefined : spool))
     expect(report.failures).to.deep.equal([])
     expect(loadLines(report).join('\n')).to.match(/^Outage: \d.*Nothing was lost\.$/s)
   })
 
+  it('fails if the restart loses a write that was answered but not flushed', async () => {
+    const disk: Sectors = new Map()
+    const report = await drill(() => gatewayOn(disk, true))
+    expect(report.failures.join()).to.include('sectors have a wrong content')
+  })
+
   it('fails if a flush stores nothing', async () => {
-    const report = await drill(() => gatewayOn(new Map(), false))
+    const spool: Sectors = new Map()
+    const report = await drill((takeOver) => gatewayOn(new Map(), false, takeOver ? undefined : spool))
     expect(report.passed).to.equal(false)
     expect(report.verified.lost[0]).to.match(/^sector \d+ holds zeros instead of write \d+/)
     expect(loadLines(report).join('\n')).to.include('SECTORS HAVE A WRONG CONTENT')
   })
 
-  it('fails, and claims no verification, if the second gateway does not start', async () => {
-    const report = await drill((takeOver) => {
-      if (takeOver) throw new StoreError('UNAVAILABLE', 'it did not start')
+  it('fails, and claims no verification, if the gateway does not start again', async () => {
+    let starts = 0
+    const report = await drill(() => {
+      if (starts++ > 0) throw new StoreError('UNAVAILABLE', 'it did not start')
       return gatewayOn(new Map(), true)
     })
     expect([report.passed, report.takeover?.outageMs]).to.deep.equal([false, null])

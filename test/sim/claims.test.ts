@@ -9,7 +9,6 @@ import type { ClaimsPlan, FirstFault } from '../../src/sim/claims/plan.ts'
 import { type CommandResult, judgeResult } from '../../src/sim/claims/result.ts'
 import { ClaimsScenario } from '../../src/sim/claims/scenario.ts'
 import { JudgedVolume } from '../../src/sim/claims/volume.ts'
-import { Seeded } from '../../src/sim/world/seed.ts'
 import { turns } from '../../tools/turns.ts'
 
 describe('sim: the rule for results', () => {
@@ -48,7 +47,7 @@ describe("sim: the judge's volume", () => {
     }
     const store = { volumes: { open } } as unknown as Store
     const sleep = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
-    const volume = new JudgedVolume({ store, nowMs: () => 1, sleep }, new Seeded(1))
+    const volume = new JudgedVolume({ store, nowMs: () => 1, sleep })
     await volume.use()
     await volume.crash()
     return volume.check()

@@ -80,7 +80,7 @@ function adviceFor({ stall, machine, volumes, isNamed }: Group): string {
   const restart = `run "sudo systemctl restart holdfast-nbd" on ${there}, or start "holdfast nbd" there as before`
   const release = `"holdfast volume release ${name}"`
   const advice: Record<Stall, string> = {
-    session: `${restart}. If that machine is lost, run "sudo holdfast volume attach ${name}" on another, or ${release}`,
+    session: `${restart}. If that machine has rebooted or is lost, run "sudo holdfast volume attach ${name}" where the volume is needed, or ${release}`,
     'write-back': `stop the guest or mount first, because it may have lost writes. Then run ${release}, and start the gateway and the guest again`,
     'write-through': `${restart}. If the volume is no longer in use, run ${release}`,
     quota: 'remove snapshots, or raise the quota of .volumes or of the cluster with "holdfast quota set"',

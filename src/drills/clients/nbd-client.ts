@@ -50,9 +50,9 @@ export class NbdClient implements BlockDevice {
   }
 
   /** Rejects with UNAVAILABLE. The signal covers only the negotiation. */
-  static async connect(host: string, port: number, name: string, signal: AbortSignal): Promise<NbdClient> {
+  static async connect(path: string, name: string, signal: AbortSignal): Promise<NbdClient> {
     signal.throwIfAborted()
-    const client = new NbdClient(connect({ host, port, noDelay: true }))
+    const client = new NbdClient(connect(path))
     const close = (): void => client.close()
     signal.addEventListener('abort', close)
     try {

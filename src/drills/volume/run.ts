@@ -1,6 +1,6 @@
 /**
- * Runs the drill kill-volume-gateway on a disposable cluster: load, SIGKILL of the gateway, takeover by a second one,
- * verification of every sector, and more load. An error after the kill ends in a report.
+ * Runs the drill kill-volume-gateway on a disposable cluster: load, SIGKILL and restart of the gateway, more load, another
+ * SIGKILL, and takeover by a second gateway. Every sector is verified after each. An error after the kill ends in a report.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -22,7 +22,7 @@ export interface VolumeGateway {
 export interface VolumeWorld {
   readonly clock: Clock
   readonly store: Store
-  /** Resolves when the gateway listens. */
+  /** Resolves when the gateway listens. Without `takeOver`, it has the spool of the earlier one. */
   startGateway(options: { readonly takeOver: boolean }, signal: AbortSignal): Promise<VolumeGateway>
   readonly cluster: DrillReport['cluster']
 }
@@ -58,8 +58,15 @@ class VolumeDrill {
     const device = await this.#connect(gateway)
     const load = new BlockLoad(clock, this.#request.seed ?? 1, (slice) => this.#record.slice(slice))
     try {
-      await this.#killUnderLoad(load, gateway, device)
-      return this.#report(load, await this.#record.failureOf(() => this.#takeOver(load, device)))
+      await this.#measure(load, device)
+      this.#record.phase('failure')
+      await this.#killAfter(load, 'onWrite', () => {
+        this.#killedMs = clock.monotonicMs()
+        const killed = gateway.kill()
+        this.#record.point('T0', 'killed the gateway, right after a write', this.#killedMs + this.#record.offsetMs)
+        return killed
+      })
+      return this.#report(load, await this.#record.failureOf(() => this.#restart(load, device)))
     } finally {
       load.close()
       this.#device?.close()
@@ -78,9 +85,7 @@ class VolumeDrill {
     return this.#device
   }
 
-  /** The kill follows the reply to a flush at once, which exposes a gateway that replies before it has committed. */
-  async #killUnderLoad(load: BlockLoad, gateway: VolumeGateway, device: BlockDevice): Promise<void> {
-    const { clock } = this.#world
+  async #measure(load: BlockLoad, device: BlockDevice): Promise<void> {
     this.#record.phase('warm-up')
     load.start(device, this.#signal)
     await this.#record.warmUp()
@@ -88,38 +93,53 @@ class VolumeDrill {
     await this.#record.measure()
     const [failed] = load.errors
     if (failed !== undefined) throw new StoreError('UNAVAILABLE', `the load failed before the kill: ${failed.text}`)
-    this.#record.phase('failure')
-    const killed = new Promise<void>((resolve) => {
-      load.onFlush = () => {
-        load.onFlush = undefined
-        this.#killedMs = clock.monotonicMs()
-        resolve(gateway.kill())
-        this.#record.point('T0', 'killed the gateway, right after a flush', this.#killedMs + this.#record.offsetMs)
-      }
-    })
-    await this.#record.within('the flush before the kill', () => killed)
   }
 
-  async #takeOver(load: BlockLoad, old: BlockDevice): Promise<void> {
-    await this.#record.within('the end of the connection', () => old.ended)
-    this.#record.point('T1', 'the client lost its connection')
+  /** The kill follows a reply at once, which exposes a gateway that replies too early. */
+  #killAfter(load: BlockLoad, reply: 'onWrite' | 'onFlush', kill: () => Promise<void>): Promise<void> {
+    const killed = new Promise<void>((resolve) => {
+      load[reply] = () => {
+        load[reply] = undefined
+        resolve(kill())
+      }
+    })
+    return this.#record.within('the request before the kill', () => killed)
+  }
+
+  async #untilDisconnected(load: BlockLoad, device: BlockDevice): Promise<void> {
+    await this.#record.within('the end of the connection', () => device.ended)
     await load.stop()
-    this.#unflushedSectors = load.ledger.crashed()
+  }
+
+  /** The client reconnects, and every answered write must be there. */
+  async #restart(load: BlockLoad, old: BlockDevice): Promise<void> {
+    await this.#untilDisconnected(load, old)
+    this.#record.point('T1', 'the client lost its connection')
+    this.#unflushedSectors = load.ledger.disconnected()
     const errorsOfKill = load.errors.length
-    const gateway = await this.#startGateway(true)
-    this.#record.point('T2', 'a second gateway listens, with --take-over')
+    const gateway = await this.#startGateway(false)
+    this.#record.point('T2', 'the gateway listens again')
     const device = await this.#connect(gateway)
     await this.#record.within('the first flush', () => load.probe(device))
     this.#record.point('T3', 'the first flush succeeded')
     this.#verifiedSectors = await this.#record.within('the read of every sector', () => load.verify(device))
-    this.#record.point('T4', 'every sector was read back, and the load resumed')
+    this.#record.point('T4', 'every answered write was read back, and the load resumed')
     this.#record.phase('recovery')
     load.start(device, this.#signal)
     await this.#record.measure()
     this.#record.phase('verification')
-    await this.#record.within('the last requests', () => load.stop())
     const failed = load.errors[errorsOfKill]
-    if (failed !== undefined) throw new StoreError('UNAVAILABLE', `the load failed after the takeover: ${failed.text}`)
+    if (failed !== undefined) throw new StoreError('UNAVAILABLE', `the load failed after the restart: ${failed.text}`)
+    await this.#takeOver(load, gateway, device)
+  }
+
+  /** The spool would hide a flush that stores nothing. A second gateway has only what the cluster has. */
+  async #takeOver(load: BlockLoad, gateway: VolumeGateway, old: BlockDevice): Promise<void> {
+    await this.#killAfter(load, 'onFlush', () => gateway.kill())
+    this.#record.step('killed the gateway again, right after a flush: a second one takes the volume over')
+    await this.#untilDisconnected(load, old)
+    load.ledger.crashed()
+    const device = await this.#connect(await this.#startGateway(true))
     await this.#record.within('the last flush', () => load.probe(device))
     await this.#record.within('the second read of every sector', () => load.verify(device))
   }

@@ -5,6 +5,6 @@ import type { ScenarioSummary } from '../types.ts'
 export const killVolumeGateway: ScenarioSummary = {
   name: 'kill-volume-gateway',
   title: 'Kill a volume gateway',
-  about: 'SIGKILL of an NBD gateway: a second one takes the volume over, and every flushed write survives',
+  about: 'SIGKILL of an NBD gateway: the client reconnects after its restart, and every answered write survives',
   needs: ['kill'],
 }

@@ -186,20 +186,16 @@ export class DrillCluster implements FaultInjector {
     await this.#ready(replicator)
   }
 
-  /** Starts `holdfast nbd` on a free port, and returns its address when it listens. Faults can then name it as `id`. */
-  async startNbdGateway(
-    id: string,
-    flags: readonly string[],
-    signal: AbortSignal,
-  ): Promise<{ host: string; port: number }> {
+  /** Starts `holdfast nbd` on a socket in the cluster's directory, and returns its path when it listens. Faults can then name it as `id`. */
+  async startNbdGateway(id: string, socket: string, flags: readonly string[], signal: AbortSignal): Promise<string> {
     signal.throwIfAborted()
     const security = gatewayIdentityFlags(this.#plan)
-    const args = ['nbd', '--listen', `${upHost}:0`, '--meta', this.meta.join(','), ...security, ...flags]
+    const path = join(this.#plan.dir, socket)
+    const args = ['nbd', '--socket', path, '--meta', this.meta.join(','), ...security, ...flags]
     const gateway = new NodeProcess(id, 'gateway', args, join(this.#plan.dir, 'logs'))
     this.#nodes.set(id, gateway)
     for (;;) {
-      const port = /nbd:\/\/[\d.]+:(\d+)\D/.exec(await readFile(gateway.logPath, 'utf8'))?.[1]
-      if (port !== undefined) return { host: upHost, port: Number(port) }
+      if ((await readFile(gateway.logPath, 'utf8')).includes('nbd+unix://')) return path
       const failure = this.#startFailure(gateway)
       if (failure !== undefined) throw failure
       await delay(pollMs, undefined, { signal })

@@ -111,14 +111,17 @@ async function drillOnVolume(
   const clock = createNodeClock()
   watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster and an NBD gateway for the drill' })
   return onTemporaryCluster(options, signal, (store, cluster) => {
+    let starts = 0
     const world: VolumeWorld = {
       clock,
       store,
       startGateway: async ({ takeOver }, starting) => {
-        const id = takeOver ? 'n2' : 'n1'
-        const { host, port } = await cluster.startNbdGateway(id, takeOver ? ['--take-over'] : [], starting)
+        const id = `n${++starts}`
+        // The spool is beside the socket, so another socket stands for another machine.
+        const [socket, flags] = takeOver ? ['b.sock', ['--take-over']] : ['a.sock', []]
+        const path = await cluster.startNbdGateway(id, socket, flags, starting)
         return {
-          connect: (volume, connecting) => NbdClient.connect(host, port, volume, connecting),
+          connect: (volume, connecting) => NbdClient.connect(path, volume, connecting),
           kill: () => cluster.act('kill', [id]),
         }
       },

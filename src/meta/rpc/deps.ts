@@ -53,7 +53,8 @@ export interface HandlerDeps {
     | 'transfer'
     | 'clusterIncarnation'
   >
-  readonly control: Pick<Control, 'current' | 'leader' | 'loadedLeader' | 'isLoaded' | keyof DiskLookup>
+  readonly control: Pick<Control, 'current' | 'leader' | 'loadedLeader' | 'isLoaded' | keyof DiskLookup> &
+    Partial<Pick<Control, 'stalls'>>
   /** Absent where the handlers run without a node. */
   readonly security?: Pick<ClusterSecurity, 'refresh' | 'overview' | 'findings'>
   /** Absent where the handlers run without a node. */

@@ -19,7 +19,7 @@ import { WriteBuffer } from './engine/write-buffer.ts'
 import { changeHead, checkReady, entryOf, readRecords } from './heads.ts'
 import { copyVolume, createVolume, deleteVolume } from './lifecycle.ts'
 import type { VolumeEnv } from './object-port.ts'
-import { releaseVolume } from './stalls/release.ts'
+import { releaseVolume } from './sessions/release.ts'
 import { listVolumes } from './unreadable.ts'
 
 export interface VolumesOptions {

@@ -30,7 +30,7 @@ export class Judge {
     this.#testbed = testbed
     this.#options = options
     this.bucket = new JudgedBucket(testbed, options.random.fork('bucket'), options.bucket, options.objectBytes)
-    this.volume = new JudgedVolume(testbed, options.random.fork('volume'))
+    this.volume = new JudgedVolume(testbed)
     this.claims = claims.filter(({ needs }) => testbed[needs] !== undefined)
   }
 

@@ -5,7 +5,6 @@ import { isStoreError } from '../../model/errors.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Volume } from '../../sdk/api/volume-types.ts'
 import { outageCodes } from '../undo/past.ts'
-import type { Seeded } from '../world/seed.ts'
 import type { Testbed } from './testbed.ts'
 
 const blocks = 16
@@ -35,14 +34,12 @@ function isExcused(error: unknown): boolean {
 export class JudgedVolume {
   readonly name: string = 'judged'
   readonly #testbed: Pick<Testbed, 'store' | 'nowMs' | 'sleep'>
-  readonly #random: Seeded
   readonly #writes: Write[][] = Array.from({ length: blocks }, () => [{ number: 0, flushedMs: 0 }])
   #count = 0
   #client: { readonly volume: Volume; readonly work: Promise<unknown>; stop(): void } | undefined
 
-  constructor(testbed: Pick<Testbed, 'store' | 'nowMs' | 'sleep'>, random: Seeded) {
+  constructor(testbed: Pick<Testbed, 'store' | 'nowMs' | 'sleep'>) {
     this.#testbed = testbed
-    this.#random = random
   }
 
   async create(): Promise<void> {
@@ -60,7 +57,7 @@ export class JudgedVolume {
     const step = async (): Promise<void> => {
       try {
         for (let left = 3; left > 0; left--) {
-          const block = Math.floor(this.#random.unit() * blocks)
+          const block = (this.#count * 7) % blocks
           const write = { number: ++this.#count, flushedMs: Infinity }
           this.#writes[block]?.push(write)
           await volume.write(block * blockBytes, contentOf(write.number), { timeoutMs: callMs })

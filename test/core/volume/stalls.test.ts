@@ -16,7 +16,7 @@ function summaries(watched: readonly Watched[], maySee = (_: string): boolean =>
 describe('the findings about stalled volumes', () => {
   it('advise a restart for a session, and an attach if its machine is lost', () => {
     expect(summaries([silent('vm1', 'hv1')]).join()).to.match(
-      /restart holdfast-nbd" on machine hv1.*"sudo holdfast volume attach vm1" on another/,
+      /restart holdfast-nbd" on machine hv1.*"sudo holdfast volume attach vm1" where/,
     )
   })
 
@@ -28,7 +28,7 @@ describe('the findings about stalled volumes', () => {
   })
 
   it('pass on no other text of a client than a host name', () => {
-    expect(summaries([silent('vm1', 'hv1: run "reboot"')]).join()).not.to.include('reboot')
+    expect(summaries([silent('vm1', 'hv1: run "mkfs"')]).join()).not.to.include('mkfs')
   })
 
   it('stay few and short for thousands of volumes', () => {

@@ -17,7 +17,7 @@ describe('long: the drill kill-volume-gateway', () => {
 
   after(() => rm(directory, { recursive: true, force: true }))
 
-  it('loses no flushed write on a secure cluster, and leaves no process and no file', async () => {
+  it('loses no answered write on a secure cluster, and leaves no process and no file', async () => {
     const flags = ['--warm', '500ms', '--measure', '2s', '--secure', '--json']
     const ended = await spawnCli([...drill, ...flags], { env: { TMPDIR: directory } }).ended
     expect(ended.code, ended.stderr + ended.stdout).to.equal(0)
@@ -25,6 +25,7 @@ describe('long: the drill kill-volume-gateway', () => {
     expect(timeline.filter(({ atMs }) => atMs === null)).to.deep.equal([])
     expect(verified.lost).to.deep.equal([])
     expect(takeover?.outageMs).to.be.above(0)
+    expect(takeover?.unflushedSectors).to.be.above(0)
     expect(takeover?.verifiedSectors).to.be.above(16_000)
     expect(load.puts).to.be.above(10)
     expect(await readdir(directory)).to.deep.equal([])

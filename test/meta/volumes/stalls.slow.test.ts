@@ -67,7 +67,7 @@ describe('a stalled volume', () => {
       expect((await findings(store)).join('\n')).to.match(
         /^VOLUME_STALLED volumes vm1-a, vm10, vm1A on machine hv1 [^\n]*$/,
       )
-      expect(await store.volumes.release('vm1').catch(String)).to.include('that client is alive')
+      expect(await store.volumes.release('vm1').catch(String)).to.include('was not silent')
       await live.flush()
     }))
 

@@ -17,7 +17,7 @@ const hungWaitMs = 500
 
 type Sources = StatusSources & {
   readonly machine: Pick<MetaMachine, 'queries'>
-  readonly control: { readonly stalls: Pick<StallWatch, 'findings'> }
+  readonly control: { readonly stalls?: Pick<StallWatch, 'findings'> }
 }
 
 interface Scanned {
@@ -43,7 +43,7 @@ export class StatusReader {
     }
     const status = composeStatus(this.#sources, this.#last.control)
     // Added here, because the names depend on the reader. The leader's checks for a roll or a drill do not see them.
-    const volumes = this.#sources.control.stalls.findings(rights)
+    const volumes = this.#sources.control.stalls?.findings(rights) ?? { codes: [], notices: [] }
     const [stalled] = volumes.codes
     const degraded = stalled &&
       status.verdict === 'healthy' && { verdict: 'degraded', summary: `degraded: ${stalled.summary}` }

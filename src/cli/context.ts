@@ -55,6 +55,10 @@ export interface Surroundings {
   readonly clientVariables?: (options: CommonOptions) => Promise<Readonly<Record<string, string>>>
   /** Undefined unless this machine has a server of that cluster. */
   readonly joinSteps?: (options: CommonOptions, clusterId: string) => Promise<JoinSteps | undefined>
+  /** The addresses and the CA of the secure cluster in the data directory. */
+  readonly clusterAccess?: (
+    options: CommonOptions,
+  ) => Promise<{ readonly clusterId: string; readonly meta: readonly string[]; readonly ca: string }>
   /** Chooses the release of the server in `dir`. `clusterVersionAt` gives 0 if the cluster does not answer. */
   readonly useRelease?: (
     release: string,

@@ -17,7 +17,7 @@ const linesOf = (unit: string): string[] => readFileSync(join(folder, unit), 'ut
 
 describe('systemd units', () => {
   it('wait for the network and the clock, and restart after a delay, without a limit', () => {
-    const servers = units.filter((unit) => !/^holdfast-(smart|address)/.test(unit))
+    const servers = units.filter((unit) => !/^holdfast-(smart|address|volume|attach)/.test(unit))
     expect(servers).to.have.length(8)
     for (const unit of servers) {
       const lines = linesOf(unit)

@@ -1,5 +1,5 @@
 /**
- * The directory of `user add --save`: all that an S3 client needs. It works wherever it is copied.
+ * The directory of `user add --save`: all that an S3 client or `volume attach` needs. It works wherever it is copied.
  *
  * Invariant: the directory is new, so no file is replaced. No other user reads the key, but every user reads the CA.
  */
@@ -14,9 +14,12 @@ import { quote } from '../../model/names.ts'
 import { type CommonOptions, environmentOf, type Surroundings } from '../context.ts'
 import { readFlagFile } from '../flag-file.ts'
 import { clientFiles, clientFolderMode } from './client-files.ts'
+import { volumeKeyFile } from './volume-key.ts'
 
 export interface ClientFolder {
   readonly endpoint: string
+  /** With --volumes, the addresses of the meta nodes. */
+  readonly meta: readonly string[] | undefined
   /** Throws IO. */
   write(user: string, key: Credentials): void
   /** Removes the directory, unless it has its key. */
@@ -26,7 +29,7 @@ export interface ClientFolder {
 /** Call it before the key is made, so that a bad path leaves no user behind. */
 export async function createClientFolder(
   path: string,
-  options: CommonOptions,
+  options: CommonOptions & { readonly volumes?: boolean },
   surroundings: Surroundings,
 ): Promise<ClientFolder> {
   const { HOLDFAST_META, HOLDFAST_PROFILE, SUDO_UID, SUDO_GID } = environmentOf(surroundings)
@@ -37,6 +40,7 @@ export async function createClientFolder(
   const variables = await surroundings.clientVariables(options)
   const { AWS_CA_BUNDLE: caFile, AWS_ENDPOINT_URL = '', AWS_REGION = '' } = variables
   const ca = caFile && readFlagFile('the CA', caFile)
+  const access = options.volumes ? await surroundings.clusterAccess?.(options) : undefined
   try {
     mkdirSync(path, { mode: 0o700 })
   } catch (error) {
@@ -46,6 +50,7 @@ export async function createClientFolder(
   let isWritten = false
   const write = (user: string, key: Credentials): void => {
     const files = clientFiles({ user, endpoint: AWS_ENDPOINT_URL, region: AWS_REGION, key, ca, publicCas: systemCas() })
+    if (access !== undefined) files.push(volumeKeyFile(access, key))
     try {
       for (const { name, content, mode } of files) {
         writeFileSync(join(path, name), content, { mode, flag: 'wx', flush: true })
@@ -67,5 +72,5 @@ export async function createClientFolder(
   const close = (): void => {
     if (!isWritten) rmSync(path, { recursive: true, force: true })
   }
-  return { endpoint: AWS_ENDPOINT_URL, write, close }
+  return { endpoint: AWS_ENDPOINT_URL, meta: access?.meta, write, close }
 }

@@ -12,8 +12,9 @@ import {
   formatPlace,
   secretLengthMin,
 } from '../../model/access/rules.ts'
+import { hostOf, isLoopbackHost } from '../../model/address.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import { checkBucketName, checkBucketOrVolumes, quote } from '../../model/names.ts'
+import { checkBucketName, checkBucketOrVolumes, quote, volumesBucket } from '../../model/names.ts'
 import type { AddedKey, CallerIdentity, KeyOptions, UserEntry } from '../../sdk/api/access-types.ts'
 import {
   type CommonOptions,
@@ -41,6 +42,7 @@ interface UserFlags extends KeyFlags {
   readonly policy?: readonly string[]
   readonly group?: readonly string[]
   readonly bucket?: readonly string[]
+  readonly volumes?: boolean
   readonly save?: string
   readonly key: boolean
 }
@@ -150,16 +152,29 @@ async function ensureBucket(run: Run, bucket: string): Promise<boolean> {
 async function giveBuckets(
   run: Run,
   name: string,
-  { bucket: buckets = [], policy, group }: UserFlags,
+  { bucket: buckets = [], policy, group, volumes }: UserFlags,
 ): Promise<string> {
-  if (buckets.length === 0 && (policy ?? group) === undefined)
+  if (buckets.length === 0 && (policy ?? group ?? volumes) === undefined)
     return `\n${name} has no rights yet: run "holdfast grant ${name} write BUCKET". The other levels are read, lock and full.`
   let lines = ''
   for (const bucket of buckets) {
     await run.store.access.grant(name, 'write', bucket, run.limits)
     lines += `\n${name} has write access to the ${(await ensureBucket(run, bucket)) ? 'new' : 'existing'} bucket ${bucket}.`
   }
-  return lines
+  if (!volumes) return lines
+  await run.store.access.grant(name, 'write', volumesBucket, run.limits)
+  return `${lines}\n${name} has write access to all volumes.`
+}
+
+function showVolumeFolder(run: Run, key: AddedKey, directory: string, meta: readonly string[], rights: string): void {
+  const { name, accessKeyId } = key
+  if (meta.every((address) => isLoopbackHost(hostOf(address))))
+    warn(run.surroundings, `only this machine reaches ${meta.join(', ')}, so no other can attach a volume`)
+  const use = `Copy that directory to the machine that uses the volumes, and run there:\n  sudo holdfast volume attach VOLUME --key ${shellWord(basename(directory))}`
+  run.result(
+    { name, accessKeyId, directory, meta },
+    `added user ${name}${rights}\nIts key is in ${showName(directory)}.\n${use}`,
+  )
 }
 
 async function addWithRights(
@@ -188,6 +203,7 @@ async function addWithRights(
   }
   if (added === undefined) return run.result({ name }, `added user ${name} without a key${rights}`)
   if (folder === undefined) return showNewKey(run, added, key, rights)
+  if (folder.meta !== undefined) return showVolumeFolder(run, added, flags.save ?? '', folder.meta, rights)
   if (folder.endpoint.includes('//127.0.0.1:')) {
     const advice = 'run "holdfast address set --url URL" with the URL that they use, and put it into the file env'
     warn(run.surroundings, `only this machine reaches ${folder.endpoint}. For other clients, ${advice}`)
@@ -220,6 +236,7 @@ function addUser(program: Command, surroundings: Surroundings): void {
   withKeyOptions(withCommon(user.command('add <name>')))
     .description('add a user with one access key, and print its secret')
     .option('--bucket <name>', 'grant write access to this bucket, and create it if needed; may be repeated', collect)
+    .option('--volumes', 'grant write access to all volumes; with --save, the directory is for "volume attach --key"')
     .option('--save <dir>', 'write the key, the endpoint and the CA into this new directory, for an S3 client')
     .option('--policy <name>', 'attach this policy, for example readwrite; may be repeated', collect)
     .option('--group <name>', 'add the user to this group; may be repeated', collect)
@@ -228,6 +245,7 @@ function addUser(program: Command, surroundings: Surroundings): void {
       'after',
       examples(
         'holdfast user add app --bucket photos --save app',
+        'holdfast user add hv1 --volumes --save hv1',
         'holdfast user add alice --policy readwrite',
         'holdfast user add app --json > app.json',
       ),

@@ -7,6 +7,7 @@ import { addMasterKeyCommands } from '../master-key/commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
 import { addDrillCommand } from '../drill/command.ts'
 import { addExportCommand } from '../export/command.ts'
+import { addDeviceCommands } from '../nbd/devices/commands.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addServerCommand } from '../server/command.ts'
 import { addServiceCommands } from '../service/clients.ts'
@@ -19,6 +20,7 @@ export function addMainCommands(program: Command, surroundings: Surroundings): v
   addNodeCommands(program, surroundings)
   addDrillCommand(program, surroundings)
   addServiceCommands(program, surroundings)
+  addDeviceCommands(program, surroundings)
   addShareCommand(program, surroundings)
   addEnvCommand(program, surroundings)
   addBackupCommands(program, surroundings)

@@ -1,7 +1,9 @@
 /** `holdfast env`: prints the variables that point an S3 client at the cluster in a directory. It calls no node. */
 
 import type { Command } from 'commander'
+import type { ClusterAccess } from '../../cli/access/volume-key.ts'
 import type { Surroundings } from '../../cli/context.ts'
+import { readFlagFile } from '../../cli/flag-file.ts'
 import { examples } from '../../cli/format.ts'
 import { quoted } from '../../drills/schedule.ts'
 import { containerProgram } from '../../drivers/process/container.ts'
@@ -58,6 +60,15 @@ async function clientVariables(dir: string, isLocal = false, isRemote = false): 
 /** `isRemote`: for a client on another machine, which a loopback address would not serve. */
 export function variablesOf(flags: EnvFlags, isRemote = false): Promise<Record<string, string>> {
   return clientVariables(clientDirectory(flags, process.env) ?? clusterDirDefault, flags.local, isRemote)
+}
+
+/** For a gateway on another machine. Throws USAGE. */
+export function clusterAccessOf(flags: EnvFlags): ClusterAccess {
+  const dir = clientDirectory(flags, process.env) ?? clusterDirDefault
+  const { clusterId = '', meta = [], security } = readClusterFile(dir) ?? {}
+  const ca = security && directorySecurity(dir, security).ca
+  if (ca === undefined) throw new StoreError('USAGE', `${dir} has no secure cluster: run the command on a server`)
+  return { clusterId, meta: meta.map(({ address }) => address), ca: readFlagFile('the CA', ca) }
 }
 
 function shellLines(variables: Readonly<Record<string, string>>): string {

@@ -12,7 +12,7 @@ import { expect } from 'chai'
 import { assemble } from '../../../tools/package/tree.ts'
 import { TestCluster } from '../../support/cluster.ts'
 import { crash, systemPrograms } from '../../support/nbd-programs/gateways.ts'
-import { findGuestFiles, type GuestFiles, makeDisk, startGuest } from '../../support/nbd-programs/guest.ts'
+import { findGuestFiles, type GuestFiles, guestNeeds, makeDisk, startGuest } from '../../support/nbd-programs/guest.ts'
 import { nodeDirectory, packageNeeds } from '../../support/package/packages.ts'
 import { type Running, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
@@ -39,20 +39,28 @@ for $pid (@ARGV) {
 }
 print "guest: stalled\n"`
 
+/** Prints the name of the export. */
+const beginSession = String.raw`
+socket S, 1, 1, 0; connect S, pack "S Z108", 1, "/run/volumes/control.sock";
+syswrite S, qq({"call":"begin","volume":"@ARGV"}\n);
+print <S> =~ /"exportName":"(.*?)"/`
+
 /** With lazytime, the kernel writes to the journal when it frees a cached file. So freeing memory needs the device. */
 function job(meta: string, isProtected: boolean): string {
   const flusher = '/host/deploy/holdfast-io-flusher'
   const serve = isProtected ? flusher : ''
   return `
 say() { echo "$* at $(cut -d ' ' -f 1 /proc/uptime) s"; }
-mkdir /host /groups; mount -o ro /dev/vda /host
+mkdir /host /groups /run/volumes; mount -o ro /dev/vda /host
 mount -t cgroup2 none /groups; echo +memory >/groups/cgroup.subtree_control; mkdir /groups/shared
 echo -1000 >/proc/self/oom_score_adj
-MALLOC_ARENA_MAX=2 ${serve} /host/node/bin/node /host/bin/holdfast nbd --meta ${meta} --socket /run/nbd.sock >/tmp/log 2>&1 &
+MALLOC_ARENA_MAX=2 ${serve} /host/node/bin/node /host/bin/holdfast nbd --meta ${meta} --sessions /run/volumes >/tmp/log 2>&1 &
 gateway=$!
 trap 'tail -n 5 /tmp/log' EXIT
+until [ -e /run/volumes/control.sock ]; do sleep 1; done
+name=$(perl -e '${beginSession}' disk${Number(isProtected)})
 ${serve} qemu-nbd --connect /dev/nbd0 --cache none --discard unmap \\
-  --image-opts driver=nbd,path=/run/nbd.sock,export=disk${Number(isProtected)},reconnect-delay=31536000,open-timeout=60
+  --image-opts driver=nbd,path=/run/volumes/nbd.sock,export=$name,reconnect-delay=31536000,open-timeout=60
 ${isProtected ? 'echo 1 >/sys/block/nbd0/bdi/max_ratio' : ''}
 ${flusher} perl -e '${watchdog}' ${isProtected ? 60 : 12} $gateway &
 /usr/bin/mke2fs -q -t ext4 -E lazy_journal_init=1 /dev/nbd0
@@ -133,7 +141,7 @@ function describeMemory(files: GuestFiles): void {
 
 const found = await findGuestFiles()
 const programs = systemPrograms('qemu-system-x86_64', 'qemu-nbd', 'perl', 'mke2fs')
-requires(...packageNeeds, programs, { 'busybox-static and a kernel with ext4 built in': found !== undefined }).describe(
+requires(...packageNeeds, programs, guestNeeds(found)).describe(
   'real processes: a mount beside the gateway, when memory is short',
   function (this: Mocha.Suite) {
     this.timeout(1_000_000)

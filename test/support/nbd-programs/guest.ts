@@ -7,6 +7,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { copyFile, mkdir, truncate, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { type Running, spawnProgram } from '../processes.ts'
+import type { Requirement } from '../requires.ts'
 import { attempt, run } from './gateways.ts'
 
 export interface GuestFiles {
@@ -20,6 +21,8 @@ const drivers = [
   ...['virtio_ring', 'virtio', 'virtio_pci_modern_dev', 'virtio_pci_legacy_dev', 'virtio_pci', 'virtio_blk'],
   ...['failover', 'net_failover', 'virtio_net', 'nbd'],
 ]
+/** Kernel messages would break the script's lines. The timer check can fail on a busy host. */
+export const kernelArguments = 'console=ttyS0 loglevel=1 panic=-1 no_timer_check cryptomgr.notests mitigations=off'
 /** Sends 127.0.0.1 to QEMU's user network, which connects to the host's loopback. The guest has no other route. */
 export const reachHost = `
 ip address flush dev lo
@@ -59,6 +62,10 @@ export async function findGuestFiles(): Promise<GuestFiles | undefined> {
   return kernel === undefined || busybox === undefined ? undefined : { ...kernel, busybox }
 }
 
+export function guestNeeds(files: GuestFiles | undefined): Requirement {
+  return { 'busybox-static and a kernel with ext4 built in': files !== undefined }
+}
+
 export interface GuestPlan {
   /** Runs with `sh -e`. The guest then prints `guest: done` or `guest: failed`, and powers off. */
   readonly script: string
@@ -71,7 +78,6 @@ export interface GuestPlan {
   readonly memoryMiB?: number
   /** The guest's 127.0.0.1 is then that of the host. */
   readonly hasNetwork?: boolean
-  readonly qemuFlags?: readonly string[]
 }
 
 async function copyInto(root: string, from: string, to: string): Promise<void> {
@@ -101,7 +107,7 @@ export async function makeDisk(image: string, sizeGiB: number, tree?: string): P
   return `file=${image},cache=unsafe`
 }
 
-async function makeInitrd(files: GuestFiles, directory: string, plan: GuestPlan): Promise<string> {
+export async function makeInitrd(files: GuestFiles, directory: string, plan: GuestPlan): Promise<string> {
   const root = join(directory, 'root')
   for (const name of ['bin', 'dev', 'mnt', 'proc', 'run', 'sys', 'tmp', 'var/lock'])
     await mkdir(join(root, name), { recursive: true })
@@ -119,7 +125,7 @@ mount -t sysfs sys /sys
 ${files.modules.map((path) => `insmod /${basename(path)}`).join('\n')}
 ${plan.hasNetwork ? reachHost : ''}
 if sh -e /job; then
-  [ ! -e /next-root ] || exec switch_root "$(cat /next-root)" /lib/systemd/systemd
+  [ ! -e /next-root ] || exec switch_root "$(cat /next-root)" /lib/systemd/systemd --show-status=no
   echo 'guest: done'
 else echo 'guest: failed'; fi
 dmesg | grep -E 'EXT4|JBD2|I/O error' | head -n 20
@@ -133,7 +139,7 @@ poweroff -n -f
 
 /** The process is QEMU, so SIGKILL is a power cut. */
 export async function startGuest(files: GuestFiles, directory: string, plan: GuestPlan): Promise<Running> {
-  const { disks = [], memoryMiB = 256, hasNetwork, qemuFlags = [] } = plan
+  const { disks = [], memoryMiB = 256, hasNetwork } = plan
   const initrd = await makeInitrd(files, directory, plan)
   // QEMU drops serial output when a pipe is full, so it goes to a file.
   const serial = join(directory, 'serial')
@@ -142,14 +148,12 @@ export async function startGuest(files: GuestFiles, directory: string, plan: Gue
     ['-accel', 'tcg', '-m', String(memoryMiB), '-nodefaults', '-no-user-config', '-no-reboot'],
     ['-nic', hasNetwork ? 'user,ipv6=off,model=virtio-net-pci' : 'none'],
     ['-display', 'none', '-serial', `file:${serial}`, '-kernel', files.kernel, '-initrd', initrd],
-    // Kernel messages would break the script's lines. The timer check can fail on a busy host.
-    ['-append', 'console=ttyS0 loglevel=1 panic=-1 no_timer_check cryptomgr.notests mitigations=off'],
+    ['-append', kernelArguments],
     ...disks.map((disk, i) => [
       ...['-drive', `${disk},format=raw,if=none,id=disk${i},discard=unmap,werror=report`],
       // Not NVMe: that device of QEMU 7.2 does not pass FUA on, so the last journal commit would not be durable.
       ...['-device', `virtio-blk-pci,drive=disk${i}`],
     ]),
-    qemuFlags,
   ]
   const qemu = spawnProgram('qemu-system-x86_64', flags.flat())
   return { ...qemu, output: () => readFileSync(serial, 'utf8') + qemu.output() }

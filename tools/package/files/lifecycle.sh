@@ -191,7 +191,9 @@ activate_release() {
   reload_units
   if [ "${before##*/}" != "$version" ]; then prune "$version" "${before##*/}"; fi
   say "$version is installed. Nothing was started or restarted."
-  if ! is_active; then
+  if ! is_active && has_systemd && systemctl is-active --quiet holdfast-volumes; then
+    say "the gateway of the attached volumes now changes to $version. Their users pause for a moment."
+  elif ! is_active; then
     if [ -L $enabled_link ]; then
       say 'to start this machine: sudo systemctl start holdfast-server'
     else
@@ -208,7 +210,10 @@ activate_release() {
 stop_units() {
   # After a first installation that failed, a running server is that of an npm install.
   if [ ! -L $home/installed ]; then return; fi
+  attached=$(find /run/holdfast-attached -name '*.env' -printf '%f ' 2>/dev/null | sed 's/\.env / /g')
+  [ -z "$attached" ] || fail "this machine has attached volumes: ${attached% }. Run \"holdfast volume detach\" for each first."
   for unit in $units; do
+    case $unit in *@.service) continue ;; esac
     if has_systemd && [ "$(systemctl show --property LoadState --value "$unit")" != not-found ]; then systemctl stop "$unit"; fi
   done
 }
@@ -243,6 +248,7 @@ purge_package() {
   for unit in $units; do
     [ -f "/etc/systemd/system/$unit" ] || rm -f /etc/systemd/system/*.wants/"$unit"
   done
+  rm -f /etc/systemd/system/*.wants/holdfast-attach@*.service
   prune_except ''
   rm -rf $saved $scratch $home/discarded
   rmdir $home/releases $home 2>/dev/null || [ ! -d $home ] || say "$home stays: it holds a running release or other files."

@@ -1,5 +1,5 @@
 /**
- * Installs the units of `holdfast server` where no Debian package has brought them.
+ * Installs the units of `holdfast server` and `volume attach` where no Debian package has brought them.
  *
  * Invariant: a unit that the operator has installed or edited is never replaced.
  */
@@ -38,23 +38,27 @@ function install(path: string, text: string, mode: number): void {
   renameSync(`${path}.part`, path)
 }
 
-/** The server's unit and those that it wants, by file name. */
-function shippedUnits(): Map<string, string> {
-  const read = (name: string): string => readFileSync(join(deploy, 'systemd', name), 'utf8')
+function shippedUnit(name: string): string {
+  return readFileSync(join(deploy, 'systemd', name), 'utf8')
+}
+
+/** The server's unit and those that it wants. */
+function serverUnits(): string[] {
   const server = `${serverUnit}.service`
-  const wanted = read(server)
+  const wanted = shippedUnit(server)
     .split('\n')
     .flatMap((line) => (line.startsWith('Wants=') ? (line.match(/holdfast-\S+/g) ?? []) : []))
-  return new Map([server, ...wanted].map((name) => [name, read(name)]))
+  return [server, ...wanted]
 }
 
 /** Returns warnings. */
-export function installUnits(root: string): string[] {
+export function installUnits(root: string, names: readonly string[] = serverUnits()): string[] {
   const isPackaged = packagedUnits.some((folder) => existsSync(join(root, folder, `${serverUnit}.service`)))
   const scripts = isPackaged ? [] : readdirSync(deploy).filter((name) => name.startsWith('holdfast-'))
   for (const name of scripts)
     install(join(root, 'usr/local/bin', name), readFileSync(join(deploy, name), 'utf8'), 0o755)
-  return [...shippedUnits()].flatMap(([name, shipped]) => {
+  return names.flatMap((name) => {
+    const shipped = shippedUnit(name)
     const path = join(root, localUnits, name)
     const found = existsSync(path) ? readFileSync(path, 'utf8') : shipped
     // An empty unit is masked.

@@ -53,6 +53,7 @@ export const rows: Readonly<Record<string, Row>> = {
   'src/main/archiver': row('archive'),
   'src/main/rehearsal': row('ageing archive/rehearsal export'),
   'src/main/export': row('export'),
+  'src/main/nbd': row('volumes'),
   'src/main/service': row('package install/install-server install/systemd-setup'),
   'src/meta': row(metadata, ['plain', 'partitions', 'members', 'recovery'], olderReleases),
   'src/meta/control': row('repair erasure space undo disks replacement', [
@@ -83,7 +84,7 @@ export const rows: Readonly<Record<string, Row>> = {
   'src/web': row('console'),
   'src/wire': row('clients upgrades', ['plain'], olderReleases),
   bin: row('install package upgrades/roll'),
-  deploy: row('package containers endpoint address install'),
+  deploy: row('package containers endpoint address install volumes'),
   'docs/operating': row('first-year install/install-guide install/install-server server/move-guide'),
   proto: row('clients upgrades', [], olderReleases),
   'test/ageing': row('ageing'),

@@ -87,8 +87,8 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
     const opt = machines.path('opt')
     mkdirSync(opt)
     await server.start(['--init', '--single'])
-    await server.ok(['volume', 'create', 'vm1', '--size', '256MiB'])
-    await server.ok(['user', 'add', 'hv1', '--volumes', '--save', join(opt, 'hv1')])
+    await server.ok('volume create vm1 --size 256MiB')
+    await server.ok(`user add hv1 --volumes --save ${join(opt, 'hv1')}`)
     assemble(join(opt, 'tree'), nodeDirectory)
     await addPrograms(join(opt, 'system'), { programs: ['qemu-nbd'] })
     cpSync(join(unpacked, 'bin/udevadm'), join(opt, 'system/usr/bin/udevadm'))
@@ -107,7 +107,7 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
       guests.push(guest)
       await until(`the ${boot} boot ends`, () => guest.child.exitCode !== null, 400_000)
       expect(guest.output(), guest.output()).to.include('guest: done')
-      const { attachment } = JSON.parse(await server.ok(['volume', 'info', 'vm1', '--json'])) as VolumeEntry
+      const { attachment } = JSON.parse(await server.ok('volume info vm1 --json')) as VolumeEntry
       expect(attachment).to.equal(null)
     }
   })

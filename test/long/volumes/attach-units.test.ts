@@ -129,7 +129,7 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
   it('migrates the writing guest there and back, and after a cancelled migration', async () => {
     await server.run(`virsh migrate-setspeed guest 1; ${migrate(other)} & migration=$!
       until virsh domjobinfo guest | grep -q 'Data processed: *[1-9]'; do kill -0 $migration; sleep 0.2; done
-      virsh domjobabort guest; ! wait $migration; virsh migrate-setspeed guest 1000`)
+      virsh domjobabort guest; if wait $migration; then exit 1; fi; virsh migrate-setspeed guest 1000`)
     await other.run('[ -z "$(ls /run/holdfast-attached)" ]', 30_000)
     for (const [from, to] of [[server, other] as const, [other, server] as const]) {
       await untilMoreSynced(serial, 2)

@@ -61,7 +61,7 @@ function describeGuests(files: GuestFiles): void {
     for (const server of [1, 2, 3]) {
       await Promise.all(nodesOf(server).map((id) => cluster.kill(id)))
       await untilMoreSynced(first, 3)
-      for (const id of nodesOf(server)) cluster.start(id)
+      for (const id of nodesOf(server)) cluster.startNode(id)
       await cluster.untilFull()
     }
     await lost.powerOff()
@@ -94,7 +94,7 @@ function describeGuests(files: GuestFiles): void {
     await machine.killGateway()
     await machine.startGateway()
     await sleep(outageMs / 2)
-    for (const id of nodesOf(1, 2)) cluster.start(id)
+    for (const id of nodesOf(1, 2)) cluster.startNode(id)
     await untilMoreSynced(guest, 3)
     await expectKept(machine, 'outage', guest)
   })

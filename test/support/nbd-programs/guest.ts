@@ -23,13 +23,13 @@ const drivers = [
 ]
 /** Kernel messages would break the script's lines. The timer check can fail on a busy host. */
 export const kernelArguments = 'console=ttyS0 loglevel=1 panic=-1 no_timer_check cryptomgr.notests mitigations=off'
-/** Sends 127.0.0.1 to QEMU's user network, which connects to the host's loopback. The guest has no other route. */
+/** Sends 127.0.0.0/8 to QEMU's user network, which connects to the host's loopback. The guest has no other route. */
 export const reachHost = `
 ip address flush dev lo
 ip address replace 10.0.2.15/24 dev eth0
 ip link set eth0 up
 echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet
-ip route replace 127.0.0.1 via 10.0.2.2
+ip route replace 127.0.0.0/8 via 10.0.2.2
 `
 
 /** Needs ext4 built in, as in Debian's cloud kernel. */
@@ -76,7 +76,7 @@ export interface GuestPlan {
   /** QEMU's `-drive` options for /dev/vda, /dev/vdb and so on. */
   readonly disks?: readonly string[]
   readonly memoryMiB?: number
-  /** The guest's 127.0.0.1 is then that of the host. */
+  /** The guest's loopback addresses are then those of the host. */
   readonly hasNetwork?: boolean
 }
 

@@ -86,7 +86,10 @@ export function finish(tree: string, version: string, architecture: Architecture
   put(join(tree, 'SHA256SUMS'), sums)
   const named = (folder: string, pattern: RegExp): string[] =>
     readdirSync(join(tree, folder)).filter((name) => pattern.test(name))
-  const units = ['holdfast-server.service', ...named('deploy/systemd', /^holdfast-(smart|address|volumes|volume@|attach@)\./)]
+  const units = [
+    'holdfast-server.service',
+    ...named('deploy/systemd', /^holdfast-(smart|address|volumes|volume@|attach@)\./),
+  ]
   const commands = ['bin/holdfast', ...named('deploy', /^holdfast-/).map((name) => `deploy/${name}`)]
   const lifecycle = `#!/bin/sh
 set -eu

@@ -9,7 +9,15 @@ import { expect } from 'chai'
 import type { VolumeEntry } from '../../../src/sdk/api/volume-types.ts'
 import { assemble } from '../../../tools/package/tree.ts'
 import { crash, systemPrograms } from '../../support/nbd-programs/gateways.ts'
-import { addPrograms, findGuestFiles, type GuestFiles, guestNeeds, makeDisk, reachHost, startGuest } from '../../support/nbd-programs/guest.ts'
+import {
+  addPrograms,
+  findGuestFiles,
+  type GuestFiles,
+  guestNeeds,
+  makeDisk,
+  reachHost,
+  startGuest,
+} from '../../support/nbd-programs/guest.ts'
 import { debianNeeds } from '../../support/package/debian.ts'
 import { nodeDirectory } from '../../support/package/packages.ts'
 import { type Running, until } from '../../support/processes.ts'

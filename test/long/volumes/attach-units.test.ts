@@ -10,8 +10,21 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import type { VolumeEntry } from '../../../src/sdk/api/volume-types.ts'
 import { systemPrograms } from '../../support/nbd-programs/gateways.ts'
-import { addPrograms, findGuestFiles, type GuestFiles, guestNeeds, kernelArguments, makeInitrd } from '../../support/nbd-programs/guest.ts'
-import { expectFiles, makeFilesystem, syncedFiles, untilMoreSynced, writeFiles } from '../../support/nbd-programs/synced-files.ts'
+import {
+  addPrograms,
+  findGuestFiles,
+  type GuestFiles,
+  guestNeeds,
+  kernelArguments,
+  makeInitrd,
+} from '../../support/nbd-programs/guest.ts'
+import {
+  expectFiles,
+  makeFilesystem,
+  syncedFiles,
+  untilMoreSynced,
+  writeFiles,
+} from '../../support/nbd-programs/synced-files.ts'
 import { type Debian, DebianNetwork, debianNeeds } from '../../support/package/debian.ts'
 import { testPackage } from '../../support/package/packages.ts'
 import { requires } from '../../support/requires.ts'
@@ -68,7 +81,9 @@ function domain(): string {
 const programs = systemPrograms(...libvirtPrograms, 'qemu-nbd', 'qemu-io', 'mke2fs', 'e2fsck', 'debugfs')
 requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on packaged machines', () => {
   let network: DebianNetwork | undefined
-  const serial = { output: () => [server, other].map((one) => readFileSync(one.path('/srv/serial'), 'utf8')).join('\n') }
+  const serial = {
+    output: () => [server, other].map((one) => readFileSync(one.path('/srv/serial'), 'utf8')).join('\n'),
+  }
   const migrate = (to: Debian): string => `virsh migrate --live guest qemu+tcp://${to.address}/system`
 
   before(async () => {

@@ -5,7 +5,12 @@ import { expect } from 'chai'
 import { TestCluster } from '../../support/cluster.ts'
 import { crash, systemPrograms } from '../../support/nbd-programs/gateways.ts'
 import { findGuestFiles, type GuestFiles, guestNeeds } from '../../support/nbd-programs/guest.ts'
-import { createFilesystem, expectVolume, guestPrograms, SessionMachine } from '../../support/nbd-programs/session-machine.ts'
+import {
+  createFilesystem,
+  expectVolume,
+  guestPrograms,
+  SessionMachine,
+} from '../../support/nbd-programs/session-machine.ts'
 import { syncedFiles, untilMoreSynced } from '../../support/nbd-programs/synced-files.ts'
 import { type Running, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'

@@ -49,7 +49,10 @@ export class SessionMachine {
   readonly #port = createServer({ noDelay: true }, (guest) => {
     const gateway = connect(sessionPaths(this.#dir).nbdSocket)
     for (const [from, to] of [[guest, gateway] as const, [gateway, guest] as const])
-      from.on('error', () => undefined).on('close', () => to.destroy()).pipe(to)
+      from
+        .on('error', () => undefined)
+        .on('close', () => to.destroy())
+        .pipe(to)
   }).unref()
 
   constructor(cluster: TestCluster) {

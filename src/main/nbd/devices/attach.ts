@@ -98,7 +98,9 @@ export async function attachVolume(
     else if (kept.exportName !== session.exportName)
       throw new StoreError('CONDITION_FAILED', `volume ${volume} was taken over meanwhile: repeat the command`)
   } catch (error) {
-    await undo(session).catch(() => warn(`volume ${volume} may stay attached: run "sudo holdfast volume detach ${volume}"`))
+    await undo(session).catch(() =>
+      warn(`volume ${volume} may stay attached: run "sudo holdfast volume detach ${volume}"`),
+    )
     throw error
   }
   if (uid !== undefined) chownSync(socketOf(volume), uid, -1)

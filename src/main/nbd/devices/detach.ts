@@ -75,7 +75,11 @@ async function release(volume: string, flags: DetachFlags, signal: AbortSignal):
   let isSynced = true
   if (works && relay.device !== undefined) {
     if (!force) await syncDevice(volume, relay.device, signal)
-    else isSynced = await syncDevice(volume, relay.device, AbortSignal.timeout(briefUseMs)).then(() => true, () => false)
+    else
+      isSynced = await syncDevice(volume, relay.device, AbortSignal.timeout(briefUseMs)).then(
+        () => true,
+        () => false,
+      )
   }
   // The session ends first: if that fails, the volume stays attached and usable.
   const ended = await end()

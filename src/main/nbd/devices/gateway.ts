@@ -90,7 +90,8 @@ export async function prepareGateway(volume: string, key: string | undefined, si
   const hasKey = /^HOLDFAST_ACCESS_KEY=/m.test(textOf(variablesPath))
   const access = key === undefined ? (hasKey ? undefined : serverAccess()) : await keyAccess(key, volume, signal)
   if (access === undefined && !existsSync(variablesPath)) {
-    const advice = 'run "sudo holdfast user add NAME --volumes --save DIR" on a server, copy DIR here, and give --key DIR'
+    const advice =
+      'run "sudo holdfast user add NAME --volumes --save DIR" on a server, copy DIR here, and give --key DIR'
     throw new StoreError('USAGE', `this machine has no key for volumes: ${advice}`)
   }
   await serviceOwner()

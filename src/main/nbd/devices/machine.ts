@@ -58,5 +58,7 @@ export async function prepareDevices(volume: string): Promise<void> {
   if (nbdDevices().length === 0)
     throw refusal(`the kernel module nbd cannot be loaded: run "${ownInstallCommands().module}"`)
   if ((await runProgram('sh', '-c', '"$0" true 2>&1 || echo failed', flusher)) !== '')
-    throw refusal('a mount could deadlock, because PR_SET_IO_FLUSHER cannot be set: it needs Linux 5.6, Perl and CAP_SYS_RESOURCE')
+    throw refusal(
+      'a mount could deadlock, because PR_SET_IO_FLUSHER cannot be set: it needs Linux 5.6, Perl and CAP_SYS_RESOURCE',
+    )
 }

@@ -82,7 +82,8 @@ export async function startRelay(session: SessionInfo, kind: RelayKind, signal: 
     device === undefined ? kind === 'uri' || existsSync(socketOf(volume)) : isConnected(device)
   while (!isReady()) {
     signal.throwIfAborted()
-    if ((await pidOf(volume)) === 0) throw new StoreError('IO', `qemu-nbd has ended: see "journalctl -u ${unitOf(volume)}"`)
+    if ((await pidOf(volume)) === 0)
+      throw new StoreError('IO', `qemu-nbd has ended: see "journalctl -u ${unitOf(volume)}"`)
     await sleep(pollMs)
   }
   if (device !== undefined) await addLink(volume, device)

@@ -29,7 +29,7 @@ const fstabLine = /^\/dev\/holdfast\/vm1 .*$/m.exec(readFileSync('docs/VOLUMES.m
 
 /** It ends with a mounted filesystem and an unsynced file. */
 const firstBoot = `
-device=$(holdfast volume attach vm1 --key /opt/hv1 --boot)
+device=$(holdfast volume attach vm1 --key /opt/hv1 --allow-deadlock --boot)
 [ "$device" = /dev/holdfast/vm1 ]
 [ "$(cat /sys/block/$(basename $(readlink $device))/bdi/max_ratio)" = 1 ]
 gateway=$(systemctl show --property MainPID --value holdfast-volumes)

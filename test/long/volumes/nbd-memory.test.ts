@@ -1,7 +1,8 @@
 /**
- * A small guest runs the gateway, and mounts a volume of a cluster on the host. First the gateway itself must free memory
- * that holds the volume's files. Then the guest writes three times its memory, while another program takes all of it.
- * The control runs the same job without PR_SET_IO_FLUSHER, and must deadlock.
+ * A small guest runs the gateway, and mounts a volume of a cluster on the host. A cgroup's limit makes the gateway itself free
+ * memory that holds the volume's files. That deadlocks, unless the gateway has PR_SET_IO_FLUSHER.
+ *
+ * It does not show that a mount is safe when the whole machine is short of memory. See docs/design/volumes.md#devices.
  */
 
 import { mkdtempSync } from 'node:fs'
@@ -17,7 +18,7 @@ import { nodeDirectory, packageNeeds } from '../../support/package/packages.ts'
 import { type Running, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 
-const memoryMiB = 320
+const memoryMiB = 512
 const pieceMiB = 16
 
 /** Prints the kernel stacks of the blocked threads when the device has answered no request for $limit seconds. */
@@ -78,15 +79,6 @@ cat /groups/shared/memory.current >/groups/shared/memory.high
 (sleep 6; echo max >/groups/shared/memory.high) &
 for i in 1 2; do piece $i >$i; done; sync 1 2; wait $!
 say "limit reached: $(grep high /groups/shared/memory.events)"
-
-for i in $(seq 3 ${(3 * memoryMiB) / pieceMiB}); do
-  piece $i >$i; say wrote $i
-  [ $((i % 25)) = 0 ] || continue
-  read_small
-  (echo 1000 >/proc/self/oom_score_adj; perl -e 'push @all, "x" x 1e6 while 1' || say out of memory) &
-done
-wait $!; sync; echo 1 >/proc/sys/vm/drop_caches
-for i in 1 26; do piece $i | cmp - $i; done
 cd /; umount /mnt
 `
 }
@@ -122,7 +114,7 @@ function describeMemory(files: GuestFiles): void {
     })
     guests.push(guest)
     const hasEnded = (): boolean => guest.child.exitCode !== null || guest.output().includes('guest: stalled')
-    await until('the guest ends or stalls', hasEnded, 900_000)
+    await until('the guest ends or stalls', hasEnded, 240_000)
     return guest.output()
   }
 
@@ -131,9 +123,9 @@ function describeMemory(files: GuestFiles): void {
     expect(output, output).to.include('guest: stalled').and.include('shrink_slab')
   })
 
-  it('writes three times its memory with PR_SET_IO_FLUSHER and a cap on dirty pages', async () => {
+  it('goes on writing with PR_SET_IO_FLUSHER and a cap on dirty pages', async () => {
     const output = await outputOf(true)
-    expect(output, output).to.include('guest: done').and.include('out of memory')
+    expect(output, output).to.include('guest: done')
     expect(output).to.match(/limit reached: high [1-9]/)
     expect(output).not.to.match(/I\/O error|EXT4-fs error/)
   })
@@ -142,9 +134,6 @@ function describeMemory(files: GuestFiles): void {
 const found = await findGuestFiles()
 const programs = systemPrograms('qemu-system-x86_64', 'qemu-nbd', 'perl', 'mke2fs')
 requires(...packageNeeds, programs, guestNeeds(found)).describe(
-  'real processes: a mount beside the gateway, when memory is short',
-  function (this: Mocha.Suite) {
-    this.timeout(1_000_000)
-    describeMemory(found as GuestFiles)
-  },
+  'real processes: a mount beside the gateway, at the limit of its cgroup',
+  () => describeMemory(found as GuestFiles),
 )

@@ -62,7 +62,10 @@ function addAttach(parent: Command, surroundings: Surroundings): void {
     .option('--incoming', 'share it with the machine from which a guest migrates, until one of them detaches')
     .addHelpText(
       'after',
-      examples('sudo holdfast volume attach vm1 --no-device', 'sudo holdfast volume attach vm1 --key hv1 --allow-deadlock --boot'),
+      examples(
+        'sudo holdfast volume attach vm1 --no-device',
+        'sudo holdfast volume attach vm1 --key hv1 --allow-deadlock --boot',
+      ),
     )
     .action(async (name: string, flags: AttachFlags & Flags) => {
       checkVolumeName(name)

@@ -51,11 +51,12 @@ export async function prepareDevices(volume: string, allowsDeadlock: boolean): P
   const refusal = (why: string): StoreError =>
     new StoreError('USAGE', `${why}. For a QEMU guest, "sudo holdfast volume attach ${volume} --no-device" gives a URI`)
   // The nodes run without PR_SET_IO_FLUSHER, so they could wait for the device while it waits for them.
-  if (runsNode())
-    throw refusal('a mount on a server can deadlock it when memory is short, so a server gets no device')
+  if (runsNode()) throw refusal('a mount on a server can deadlock it when memory is short, so a server gets no device')
   // PR_SET_IO_FLUSHER prevents one known deadlock, but a small machine has hung with it too.
   if (!allowsDeadlock)
-    throw refusal('a mount beside the gateway can hang this machine when memory is short, so a device needs --allow-deadlock')
+    throw refusal(
+      'a mount beside the gateway can hang this machine when memory is short, so a device needs --allow-deadlock',
+    )
   await checkQemuNbd()
   if (nbdDevices().length === 0) await runProgram('modprobe', 'nbd', 'nbds_max=64').catch(() => undefined)
   if (nbdDevices().length === 0)

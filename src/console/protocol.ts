@@ -152,6 +152,8 @@ export interface VolumesPage {
   /** The first thousand. */
   readonly volumes: readonly VolumeEntry[]
   readonly total: number
+  /** Of one volume, or the removed ones of all. The newest thousand, newest first. */
+  readonly expiring: readonly VolumeEntry[]
   readonly nowMs: number
 }
 

@@ -18,7 +18,7 @@ describe('console: volumes', () => {
     const { body } = await kit.page('GET', '/api/volumes', await kit.login('ann'))
     const { volumes, total } = JSON.parse(String(body)) as VolumesPage
     expect([volumes.length, total, volumes[0]]).to.deep.equal([1000, 1001, { name: 'vm0', attachment }])
-    expect(kit.calls).to.deep.equal(['ann volumes.list'])
+    expect(kit.calls).to.deep.equal(['ann volumes.list', 'ann volumes.expiring'])
   })
 
   it('passes on the refusal of the list, and shows one volume by its name', async () => {

@@ -96,6 +96,7 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   // These come before the creation, so a caller without the right finds the volume that the administrator has left.
   ...rows(owners, false, 'POST /api/volume/resize', 'POST /api/volume/delete'),
   ...rows(owners, false, 'POST /api/volume/snapshot', 'POST /api/volume/clone'),
+  ...rows(owners, false, 'POST /api/volume/rollback', 'POST /api/volume/schedule'),
 ])
 
 /** Well-formed parameters for every route. They name things that do not exist. */

@@ -117,6 +117,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'cli/rescue/text.ts',
       'cli/replication/lag-tables.ts',
       'cli/volumes/tables.ts',
+      'cli/volumes/history-text.ts',
       'sdk/api/replication/job-types.ts',
       'sdk/api/types.ts',
       'sdk/access/identity-types.ts',

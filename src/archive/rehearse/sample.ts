@@ -4,7 +4,7 @@ import { getU32 } from '../../base/bytes.ts'
 import { decode } from '../../base/schema.ts'
 import { keyParts } from '../../core/meta/schema/keys.ts'
 import { bucketRecord, type PageChunk, rawChunkRecord } from '../../core/meta/schema/records.ts'
-import { volumeKeys } from '../../core/volume/keys.ts'
+import { expiringOfKey, volumeKeys } from '../../core/volume/keys.ts'
 import type { ImageHead } from '../../model/archive/points.ts'
 import { volumesBucket } from '../../model/names.ts'
 import type { Entropy } from '../../ports/entropy.ts'
@@ -69,7 +69,8 @@ export class Sample {
     if (letter === 'c') this.#seeChunk(record)
     if (letter !== 'o') return
     if (this.bucketOf(record) !== volumesBucket) this.#draw(this.objects, record)
-    else if (keyParts.objectKey(key).endsWith(volumeKeys.fence(''))) this.#draw(this.volumeFences, record)
+    else if (keyParts.objectKey(key).endsWith(volumeKeys.fence('')) && !expiringOfKey(keyParts.objectKey(key)))
+      this.#draw(this.volumeFences, record)
   }
 
   #seeChunk({ key, value }: KvEntry): void {

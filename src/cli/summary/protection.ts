@@ -214,6 +214,8 @@ function againstDelete(facts: ProtectionFacts): Answer {
     ...(isShortened ? ['limited by space'] : []),
     ...(has(facts.status, 'UNDO_INCOMPLETE') ? ['some kept versions are unreadable'] : []),
     ...(bucketsOff > 0 ? [`off in ${plural(bucketsOff, 'bucket')}`] : []),
+    ...(undo.volumes === 'off' ? ['off for volumes'] : []),
+    ...(undo.volumes === 'old-cluster' ? ['volumes need "holdfast upgrade"'] : []),
   ]
   if (isShort) {
     // A drill that passed earlier proves nothing about this reach.

@@ -4,13 +4,17 @@ import { shellWord } from '../../base/shell-word.ts'
 import type { DeletedEntry, UndoScope } from '../../sdk/undo/restore-types.ts'
 import { type Run, suggestBucket, warn } from '../context.ts'
 import { showBytes, showName, showTime } from '../format.ts'
+import { showRemovedVolumes } from '../volumes/history-commands.ts'
 import { showUndoList } from './text.ts'
 
 export async function listRemovedBuckets(run: Run): Promise<void> {
   const list = await run.store.admin.undo.get(undefined, run.limits)
   const buckets = list.buckets.filter(({ removedMs }) => removedMs !== 0)
   const none = 'undo keeps no removed bucket; for deleted objects, name their bucket'
-  run.result(buckets, buckets.length === 0 ? none : showUndoList({ ...list, buckets }))
+  run.result(
+    buckets,
+    (buckets.length === 0 ? none : showUndoList({ ...list, buckets })) + (await showRemovedVolumes(run)),
+  )
 }
 
 async function scopeOf(run: Run, bucket: string, prefix: string): Promise<UndoScope> {

@@ -13,6 +13,7 @@ import { connectionOf } from '../data/rewind/past.ts'
 import { Report } from '../data/rewind/report.ts'
 import { exactTime, showTotals } from '../data/rewind/totals.ts'
 import { plural, showName, showTime } from '../format.ts'
+import { showRemovedVolumes } from '../volumes/history-commands.ts'
 import { findBursts, findScopes, type Found, isOpen, type Offer, showBursts, showChanges, showPlace } from './bursts.ts'
 import { showUndoList } from './text.ts'
 
@@ -192,7 +193,10 @@ function noteOthers(call: Invocation, { found }: Offer, { burst }: Found): void 
 
 async function listBuckets(run: Run): Promise<void> {
   const list = await run.store.admin.undo.get(undefined, run.limits)
-  run.result(list, `${showUndoList(list)}\n\nTo list the deletes and overwrites of one: holdfast undo BUCKET`)
+  run.result(
+    list,
+    `${showUndoList(list)}\n\nTo list the deletes and overwrites of one: holdfast undo BUCKET${await showRemovedVolumes(run)}`,
+  )
 }
 
 export async function undo(

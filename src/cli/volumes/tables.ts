@@ -2,13 +2,15 @@
 
 import type { VolumeAttachment, VolumeEntry } from '../../sdk/api/volume-types.ts'
 import { plural, showBytes, showSeconds, showTime, table } from '../format.ts'
+import { showSchedule, showUntil } from './history-text.ts'
 
 /** The time comes from a meta node, whose clock may be ahead. */
 function showLastSeen({ seenMs }: VolumeAttachment, nowMs: number): string {
   return `${showSeconds(Math.max(0, nowMs - seenMs) / 1000)} ago`
 }
 
-export function showState({ state, readOnly, attachment }: VolumeEntry): string {
+export function showState({ state, readOnly, attachment, rollingBackTo }: VolumeEntry): string {
+  if (rollingBackTo !== undefined) return `rolling back to ${rollingBackTo}`
   if (state !== 'ready') return state
   if (readOnly) return 'snapshot'
   if (attachment === null) return 'detached'
@@ -44,6 +46,8 @@ export function showVolume(volume: VolumeEntry, nowMs: number): string {
     ['created', `${showTime(volume.createdMs)} UTC${volume.source === null ? '' : ` from ${volume.source}`}`],
     ['state', showState(volume)],
   ]
+  if (volume.schedule) facts.push(['snapshots', showSchedule(volume.schedule)])
+  if (volume.expiry) facts.push(['kept until', `${showUntil(volume)} UTC`])
   if (attachment !== null) {
     facts.push(
       ['client', attachment.client],

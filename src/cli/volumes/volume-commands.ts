@@ -14,6 +14,9 @@ import { examples, showBytes, showName } from '../format.ts'
 import { type PutFlags, putOptions } from '../put-options.ts'
 import { exportImage } from './export-image.ts'
 import { ExportLosses } from './export-losses.ts'
+import { findFamily } from './family.ts'
+import { addHistoryCommands, showRemovedVolumes, snapshotNames } from './history-commands.ts'
+import { showSnapshots } from './history-text.ts'
 import { importImage } from './import-image.ts'
 import { addReleaseCommand } from './release-command.ts'
 import { showVolume, showVolumes } from './tables.ts'
@@ -60,6 +63,15 @@ function reworded(error: StoreError, message: string): StoreError {
   return new StoreError(error.code, showName(message), { details: error.details })
 }
 
+async function listOne(run: Run, name: string): Promise<void> {
+  const { own, expiring } = await findFamily(run.store.volumes, name, run.limits)
+  const tables = [
+    ...(own.length > 0 ? [showVolumes(own, Date.now())] : []),
+    ...(expiring.length > 0 ? [showSnapshots('EXPIRING SNAPSHOT', expiring)] : []),
+  ]
+  run.result([...own, ...expiring], tables.join('\n\n'))
+}
+
 function addBasics(parent: Command, surroundings: Surroundings): void {
   withDurability(withCommon(parent.command('create <name>')))
     .description('create an empty volume; it uses space only for what is written')
@@ -73,12 +85,13 @@ function addBasics(parent: Command, surroundings: Surroundings): void {
         report(run, 'created', await run.store.volumes.create(name, { ...run.limits, size, replicas, write })),
       )
     })
-  withCommon(parent.command('ls'))
-    .description('list volumes and snapshots, and who has each attached')
-    .action((flags: CommonOptions) =>
+  withCommon(parent.command('ls [name]'))
+    .description('list volumes and snapshots, and who has each attached; with a name, also its snapshots that expire')
+    .action((name: string | undefined, flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
+        if (name !== undefined) return listOne(run, name)
         const volumes = await run.store.volumes.list(run.limits)
-        run.result(volumes, showVolumes(volumes, Date.now()))
+        run.result(volumes, showVolumes(volumes, Date.now()) + (await showRemovedVolumes(run)))
       }),
     )
   withCommon(parent.command('info <name>'))
@@ -102,14 +115,6 @@ function addBasics(parent: Command, surroundings: Surroundings): void {
     })
 }
 
-/** Accepts `NAME SNAPSHOT` and `NAME@SNAPSHOT`. Throws USAGE. */
-function snapshotNames(name: string, snapshot: string | undefined): readonly [volume: string, snapshot: string] {
-  const at = name.indexOf('@')
-  if (snapshot !== undefined && at < 0) return [name, snapshot]
-  if (snapshot === undefined && at >= 0) return [name.slice(0, at), name.slice(at + 1)]
-  throw new StoreError('USAGE', 'name one volume and one snapshot: write VOLUME SNAPSHOT or VOLUME@SNAPSHOT')
-}
-
 function addCopies(parent: Command, surroundings: Surroundings): void {
   withCommon(parent.command('snapshot <name> [snapshot]'))
     .description('create the read-only NAME@SNAPSHOT with all flushed writes; no data moves, and writes continue')
@@ -127,18 +132,6 @@ function addCopies(parent: Command, surroundings: Surroundings): void {
       runWithStore(surroundings, flags, async (run) =>
         report(run, 'created', await run.store.volumes.clone(source, name, run.limits), `  from ${source}`),
       ),
-    )
-  withCommon(parent.command('rm <name>'))
-    .description('remove a volume or snapshot; its snapshots and clones stay')
-    .option('--force', 'also if it is attached; its client then gets I/O errors')
-    .addHelpText('after', examples('holdfast volume rm vm1@monday'))
-    .action((name: string, flags: CommonOptions & { readonly force?: boolean }) =>
-      runWithStore(surroundings, flags, async (run) => {
-        await run.store.volumes.delete(name, { ...run.limits, force: flags.force }).catch((error: unknown) => {
-          throw isAttached(error) ? reworded(error, error.message) : error
-        })
-        run.result({ name, removed: true }, `removed ${name.includes('@') ? 'snapshot' : 'volume'} ${name}`)
-      }),
     )
 }
 
@@ -214,6 +207,7 @@ export function addVolumeCommands(program: Command, surroundings: Surroundings):
   const parent = program.command('volume').description('create, snapshot, clone, import and export block volumes')
   addBasics(parent, surroundings)
   addCopies(parent, surroundings)
+  addHistoryCommands(parent, surroundings)
   addTransfers(parent, surroundings)
   addReleaseCommand(parent, surroundings)
 }

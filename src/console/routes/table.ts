@@ -32,7 +32,16 @@ import { withClient } from './new-key.ts'
 import { objectRoutes } from './object-table.ts'
 import { calling, type Route } from './route.ts'
 import { beginSingleSignOn, finishSingleSignOn, logIn, logOut, pageFile, showSession } from './session.ts'
-import { cloneVolume, createVolume, deleteVolume, listVolumes, resizeVolume, snapshotVolume } from './volumes.ts'
+import {
+  cloneVolume,
+  createVolume,
+  deleteVolume,
+  listVolumes,
+  resizeVolume,
+  rollBackVolume,
+  scheduleVolume,
+  snapshotVolume,
+} from './volumes.ts'
 
 export const routes: readonly Route[] = [
   { method: 'GET', path: '/', permission: 'open', public: true, answer: pageFile },
@@ -83,6 +92,8 @@ export const routes: readonly Route[] = [
   { method: 'POST', path: '/api/volume/create', permission: 's3:PutObject', answer: calling(createVolume) },
   { method: 'POST', path: '/api/volume/snapshot', permission: 's3:PutObject', answer: calling(snapshotVolume) },
   { method: 'POST', path: '/api/volume/clone', permission: 's3:PutObject', answer: calling(cloneVolume) },
+  { method: 'POST', path: '/api/volume/rollback', permission: 's3:DeleteObject', answer: calling(rollBackVolume) },
+  { method: 'POST', path: '/api/volume/schedule', permission: 's3:PutObject', answer: calling(scheduleVolume) },
   {
     method: 'GET',
     path: '/api/erasure',

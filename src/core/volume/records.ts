@@ -51,6 +51,14 @@ export interface Head {
   readonly writer: string
   readonly attachment: Attachment | null
   readonly holds: readonly Hold[]
+  /** These four need cluster version 7. An expiring snapshot has the schedule that its volume had. */
+  readonly schedule?: { readonly everyMs: number; readonly keepMs: number; readonly sinceMs: number } | undefined
+  /** Of an expiring snapshot: how long it stays after its last commit. */
+  readonly keepMs?: number | undefined
+  /** In the state `creating`: the snapshot that the volume is rolled back to, and the one with its earlier content. */
+  readonly rollback?: { readonly to: string; readonly saved: string | null } | undefined
+  /** In the state `deleting`: the snapshot that keeps the volume. */
+  readonly keptAs?: string | undefined
 }
 
 /** Replaced by every commit of the writer, on condition of its version. A change of the head raises that version too. */
@@ -104,6 +112,13 @@ function isAttachment(value: Partial<Head>['attachment']): boolean {
   )
 }
 
+function hasHistory({ schedule, keepMs = 0, rollback, keptAs = '' }: Partial<Head>): boolean {
+  const periods = schedule ? [schedule.everyMs, schedule.keepMs] : []
+  const isRollback = !rollback || (isText(rollback.to) && isText(rollback.saved ?? ''))
+  const isSchedule = periods.every((ms) => isCount(ms) && ms > 0) && (!schedule || isTime(schedule.sinceMs))
+  return isSchedule && isRollback && isCount(keepMs) && keepMs < 2 ** 42 && isText(keptAs)
+}
+
 /** Throws CORRUPT or INCOMPATIBLE_VERSION. */
 export function parseHead(key: string, text: string): Head {
   return parse<Head>(key, text, (head) => {
@@ -115,6 +130,7 @@ export function parseHead(key: string, text: string): Head {
       volumeStates.some((state) => state === head.state) &&
       writeConcerns.some((write) => write === head.write) &&
       hasGeometry(head) &&
+      hasHistory(head) &&
       [head.id, head.writer].every(isText) &&
       typeof head.readOnly === 'boolean' &&
       isTime(head.createdMs) &&

@@ -16,6 +16,7 @@ import type { Count } from '../../server/start/process-counts.ts'
 import { Machine } from '../../server/start/machine.ts'
 import type { Client, Processes, Reports, Services } from '../../server/start/ports.ts'
 import { MachineDisks } from '../../server/disks/machine-disks.ts'
+import { followSchedules } from '../../server/volumes/schedules.ts'
 import { noDiskReason } from '../../storage/disks.ts'
 import { serverArchiver } from '../archiver/of-server.ts'
 import { serverTargets } from '../drill/server-targets.ts'
@@ -199,17 +200,18 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
         (now) => consoleArguments(layout, now, id),
       ),
     followJobs: (id, onOpen, signal) =>
-      withOwnClient(env, members(), certificateOf(settings, 'gateway', id), (store) => {
+      withOwnClient(env, members(), certificateOf(settings, 'gateway', id), async (store) => {
         onStore(store)
         onOpen()
         const archiver = serverArchiver(layout, () => enrollment.assignment, start.member)
-        return followJobs(
-          store,
-          supervisor,
-          () => replicatorArguments(layout, enrollment.assignment, id),
-          archiver,
-          signal,
-        )
+        const isLeader = async (): Promise<boolean> =>
+          (await store.admin.status({ signal })).meta.some(
+            (one) => one.role === 'leader' && one.id === enrollment.assignment.member?.id,
+          )
+        await Promise.all([
+          followJobs(store, supervisor, () => replicatorArguments(layout, enrollment.assignment, id), archiver, signal),
+          followSchedules(env, { volumes: store.volumes, isLeader }, signal),
+        ])
       }),
   }
 }

@@ -19,7 +19,7 @@ async function capacityOf({ topology, garbage }: Leadership): Promise<holdfast.v
 
 /** Empty unless the request only deletes objects of volumes. The caller's right to that is checked. */
 export async function volumeSpace(
-  { machine: { points }, control }: HandlerDeps,
+  { machine: { points }, control, env }: HandlerDeps,
   { operations }: holdfast.v1.CheckCommitRequest,
 ): Promise<holdfast.v1.CheckCommitReply.$Properties> {
   const bucket = points.bucket(volumesBucket)
@@ -28,5 +28,6 @@ export async function volumeSpace(
     const object = points.object(bucket.number, operation.delete?.key ?? '')
     return object !== undefined && (points.manifest(object.manifest)?.references ?? 0) > 1
   })
-  return { shared, ...(await capacityOf(await control.loadedLeader())) }
+  const undo = { timeMs: Math.floor(env.clock.wallMs()), undoPeriodMs: points.defaults().undo?.periodMs ?? 0 }
+  return { shared, ...undo, ...(await capacityOf(await control.loadedLeader())) }
 }

@@ -2,10 +2,10 @@
 
 import type { StoreError } from '../../model/errors.ts'
 import type { WriteConcern } from '../../model/states.ts'
-import type { AttachMode, VolumeState } from '../../model/volumes.ts'
+import type { AttachMode, ExpiringKind, SnapshotSchedule, VolumeState } from '../../model/volumes.ts'
 import type { CallLimits } from './call-limits.ts'
 
-export type { AttachMode, VolumeState }
+export type { AttachMode, ExpiringKind, SnapshotSchedule, VolumeState }
 
 /** Who has a volume open. It stays on record if that client ends without detaching. */
 export interface VolumeAttachment {
@@ -45,6 +45,12 @@ export interface VolumeEntry {
   readonly storedBytes: number
   readonly objects: number
   readonly attachment: VolumeAttachment | null
+  /** Only of a volume that has one. */
+  readonly schedule?: SnapshotSchedule
+  /** Only of a snapshot that expires. It goes earlier if its space is needed, and later while its schedule has too few. */
+  readonly expiry?: { readonly kind: ExpiringKind; readonly untilMs: number }
+  /** Only in the state `creating`: the snapshot of a rollback that runs or was interrupted. */
+  readonly rollingBackTo?: string
 }
 
 export interface CreateVolumeOptions extends CallLimits {
@@ -77,6 +83,8 @@ export interface OpenVolumeOptions extends CallLimits {
 export interface DeleteVolumeOptions extends CallLimits {
   /** Deletes the volume even if it is attached. */
   readonly force?: boolean | undefined
+  /** Undo does not keep the volume. */
+  readonly now?: boolean | undefined
 }
 
 /** A range that holds data, or a hole, which reads as zeros. */
@@ -125,7 +133,53 @@ export interface Volume {
   close(options?: CallLimits): Promise<void>
 }
 
-export interface Volumes {
+/** Why a removal cannot be undone. `incomplete`: the volume was being created or deleted. `refused`: the cluster refused the copy. */
+export type FinalReason = 'asked' | 'snapshot' | 'undo-off' | 'old-cluster' | 'incomplete' | 'damaged' | 'refused'
+
+export interface RemoveVolumeOptions extends DeleteVolumeOptions {
+  /** Called before a volume with data is removed that undo cannot keep. If it rejects, the volume stays. */
+  readonly beforeFinal?: ((reason: FinalReason) => Promise<void>) | undefined
+}
+
+export type VolumeRemoval =
+  /** `rollback(keptAs)` brings the volume back. The snapshot goes before `keptUntilMs` if its space is needed. */
+  { readonly keptAs: string; readonly keptUntilMs: number } | { readonly keptAs: null; readonly reason: FinalReason }
+
+export interface RollbackOptions extends CallLimits {
+  /** Also if the volume is attached, or too damaged to be saved first. */
+  readonly force?: boolean | undefined
+}
+
+export interface VolumeRollback {
+  readonly volume: VolumeEntry
+  /** The snapshot with the volume's content from before. Null if the volume was removed or damaged. */
+  readonly savedAs: string | null
+}
+
+export interface ExpiringOptions extends CallLimits {
+  /** Only those of this volume. A grant on the volume allows that. */
+  readonly volume?: string | undefined
+  readonly kind?: ExpiringKind | undefined
+}
+
+/** Snapshots that expire, and what uses them. They need cluster version 7. */
+export interface VolumeHistory {
+  /** Like `delete`, and says whether undo keeps the volume. */
+  remove(name: string, options?: RemoveVolumeOptions): Promise<VolumeRemoval>
+  /**
+   * Gives a volume the content and size of its snapshot `VOLUME@SNAPSHOT`, or brings a removed volume back. It first saves
+   * the volume as `VOLUME@before-TIME`. No data is moved. If it is interrupted, repeat it.
+   */
+  rollback(snapshot: string, options?: RollbackOptions): Promise<VolumeRollback>
+  /** Makes `holdfast server` take snapshots of the volume. Null ends that. Existing snapshots keep their periods. */
+  schedule(name: string, schedule: SnapshotSchedule | null, options?: CallLimits): Promise<VolumeEntry>
+  /** Takes the snapshot that the volume's schedule asks for now. Undefined if none is due. `holdfast server` calls this. */
+  takeScheduled(name: string, options?: CallLimits): Promise<VolumeEntry | undefined>
+  /** The snapshots that expire, by volume and then oldest first. `list` leaves them out. */
+  expiring(options?: ExpiringOptions): Promise<VolumeEntry[]>
+}
+
+export interface Volumes extends VolumeHistory {
   /** ALREADY_EXISTS if the name is taken. A name has 1 to 63 of `A-Z a-z 0-9 . _ -` and starts with a letter or digit. */
   create(name: string, options: CreateVolumeOptions): Promise<VolumeEntry>
   /** Volumes and snapshots, sorted by name. */
@@ -137,7 +191,7 @@ export interface Volumes {
   snapshot(name: string, snapshot: string, options?: CallLimits): Promise<VolumeEntry>
   /** Creates a writable copy of a volume or snapshot. No data is moved. */
   clone(source: string, name: string, options?: CallLimits): Promise<VolumeEntry>
-  /** Deletes a volume or snapshot. Its snapshots and clones stay. */
+  /** Deletes a volume or snapshot. Its snapshots and clones stay. Undo keeps a volume if it can: see `remove`. */
   delete(name: string, options?: DeleteVolumeOptions): Promise<void>
   /**
    * Ends the attachment of a client that stays silent for 15 s, and fences it. Its unflushed writes are lost. Resolves to

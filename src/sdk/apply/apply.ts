@@ -18,6 +18,7 @@ import { planArchives } from './plan/archives.ts'
 import { planBucket, planQuota } from './plan/buckets.ts'
 import { planDefaults, planUndo } from './plan/defaults.ts'
 import { Plan, type TestTools } from './plan/plan.ts'
+import { planVolume } from './plan/volumes.ts'
 import { readWanted, type Wanted } from './read/file.ts'
 import type { ApplyFile, ApplyOptions, ApplyResult } from './types.ts'
 
@@ -37,6 +38,7 @@ function planOf(wanted: Wanted, observed: Observed, commitId: string, { confirm,
   planQuota(plan, plan.change('update', 'cluster', ''), { ...wanted, name: '' }, observed)
   planUndo(plan, wanted, observed, confirm === true)
   planArchives(plan, wanted, observed)
+  for (const volume of wanted.volumes) planVolume(plan, volume, observed)
   plan.calls[batchCallsMax]?.field.fail(
     `the file needs ${plan.calls.length} steps, and one run takes at most ${batchCallsMax}: split it before this line`,
   )
@@ -119,6 +121,7 @@ export function applyFile(
     const dryRun = Boolean(options.dryRun)
     const { once } = options
     const wanted = readWanted(file)
+    const tools = { meta, archives, volumes: store.volumes, signal }
     /** A plan whose answer was lost. */
     let unanswered: Plan | undefined
     for (let attempt = 1; ; attempt++) {
@@ -140,10 +143,10 @@ export function applyFile(
         }
         // A file that the cluster refuses must leave no trace in an archive's store.
         if (!dryRun && plan.tests.length > 0) await send(meta, plan, { ...batch, dryRun: true }, signal)
-        await runTests(plan, { meta, archives, signal, mayWrite: false })
+        await runTests(plan, { ...tools, mayWrite: false })
         // At a server's start, a mail server that is down must not hold back the buckets. The servers test it later.
         if (!dryRun && once === undefined) await testTargets({ env: { entropy }, meta, signal }, plan)
-        if (!dryRun) await runTests(plan, { meta, archives, signal, mayWrite: true })
+        if (!dryRun) await runTests(plan, { ...tools, mayWrite: true })
         if (plan.calls.length > 0 || once !== undefined) plan.warnings.push(...(await send(meta, plan, batch, signal)))
         else plan = unanswered ?? plan
         if (!dryRun) await awaitAddress(clock, meta, plan, signal)

@@ -12,6 +12,7 @@ import type { GroupEntry } from '../access/identity-types.ts'
 import type { UserEntry } from '../api/access-types.ts'
 import type { BucketDetails } from '../api/bucket-types.ts'
 import type { Store } from '../api/types.ts'
+import type { VolumeEntry } from '../api/volume-types.ts'
 import type { ClusterDefaults } from '../defaults/types.ts'
 import type { EndpointStatus } from '../endpoint/types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -22,7 +23,7 @@ import type { ErasurePolicy, Quota } from './read/buckets.ts'
 import type { Wanted } from './read/file.ts'
 import type { Named } from './read/values.ts'
 
-export type Readers = Pick<Store, 'buckets' | 'erasure' | 'admin' | 'access' | 'usage'>
+export type Readers = Pick<Store, 'buckets' | 'erasure' | 'admin' | 'access' | 'usage' | 'volumes'>
 
 type ByName<T> = ReadonlyMap<string, T | undefined>
 
@@ -59,7 +60,15 @@ interface ObservedCluster {
   readonly archives: ReadonlyMap<string, StoredArchive>
 }
 
+interface ObservedVolumes {
+  /** The file's volumes, and the snapshots that the missing ones come from. */
+  readonly volumes: ByName<VolumeEntry>
+  /** For a missing volume, the latest snapshot that keeps a removed one of its name. */
+  readonly removedVolumes: ByName<string>
+}
+
 export type Observed = ObservedBuckets &
+  ObservedVolumes &
   ObservedAccess &
   ObservedCluster & { readonly alerts: ByName<holdfast.v1.AlertTargetEntry> }
 
@@ -206,6 +215,19 @@ async function observeCluster(store: Readers, wanted: Wanted, signal: AbortSigna
   }
 }
 
+async function observeVolumes({ volumes }: Readers, wanted: Wanted, signal: AbortSignal): Promise<ObservedVolumes> {
+  const info = (name: string): Promise<VolumeEntry> => volumes.info(name, { signal })
+  const found = await readEach(wanted.volumes, info)
+  const missing = wanted.volumes.filter(({ name }) => found.get(name)?.state !== 'ready')
+  const sources = missing.flatMap(({ from, field }) => (from === undefined ? [] : { name: from, field }))
+  const keptAs = async (volume: string): Promise<string | undefined> =>
+    (await volumes.expiring({ volume, kind: 'removed', signal })).at(-1)?.name
+  return {
+    volumes: new Map([...found, ...(await readEach(sources, info))]),
+    removedVolumes: await readEach(missing, keptAs),
+  }
+}
+
 export async function observe(
   store: Readers,
   meta: MetaCaller,
@@ -216,6 +238,7 @@ export async function observe(
     ...(await observeBuckets(store, wanted, signal)),
     ...(await observeAccess(store, meta, wanted, signal)),
     ...(await observeCluster(store, wanted, signal)),
+    ...(await observeVolumes(store, wanted, signal)),
     alerts: await observeAlerts(meta, wanted, signal),
   }
 }

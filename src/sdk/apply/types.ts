@@ -36,6 +36,7 @@ export interface AppliedChange {
     | 'address'
     | 'defaults'
     | 'archive'
+    | 'volume'
   /** Empty for the cluster, the address and the defaults. */
   readonly name: string
   /** The values that change. Null: not set. A secret is never shown. */

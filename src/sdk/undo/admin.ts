@@ -36,7 +36,12 @@ function reachOf(reach: holdfast.v1.BucketUndo | holdfast.v1.UndoStatus): UndoRe
 }
 
 export function undoStatusOf(status: holdfast.v1.UndoStatus): UndoStatus {
-  return { ...pick(status, 'defaultPeriodMs', 'bucketsOn', 'bucketsOff'), ...reachOf(status) }
+  const volumes = (['on', 'off', 'old-cluster'] as const).find((one) => one === status.volumes)
+  return {
+    ...pick(status, 'defaultPeriodMs', 'bucketsOn', 'bucketsOff'),
+    ...reachOf(status),
+    ...(volumes && { volumes }),
+  }
 }
 
 /** A misspelled or mistyped option would widen a change that cannot be undone. */

@@ -40,6 +40,8 @@ export interface UndoList {
 export interface UndoStatus extends UndoReach, Pick<UndoList, 'defaultPeriodMs'> {
   readonly bucketsOn: number
   readonly bucketsOff: number
+  /** Whether undo keeps removed volumes. Absent if the cluster has no volume, or its leader is too old to say. */
+  readonly volumes?: 'on' | 'off' | 'old-cluster'
 }
 
 export interface UndoChange {

@@ -114,7 +114,7 @@ export class Fence {
 
   /** Throws CHANGED while a snapshot or clone asks that nothing is deleted. */
   checkNotHeld(): void {
-    if (this.#head.state === 'deleting' || activeHolds(this.#head, this.#env.clock.wallMs()).length === 0) return
+    if (this.#head.state !== 'ready' || activeHolds(this.#head, this.#env.clock.wallMs()).length === 0) return
     throw new StoreError('CHANGED', `volume ${this.#name} is being copied: its objects are deleted later`)
   }
 

@@ -1,9 +1,11 @@
 /** Reads and changes the records of a volume, and checks listings against them. */
 
 import { toHex } from '../../base/bytes.ts'
+import { parseDate } from '../../core/auth/dates.ts'
 import { volumeKeys } from '../../core/volume/keys.ts'
 import { emptyFence, type FenceRecord, type Head, parseFence, parseHead } from '../../core/volume/records.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
+import { parseExpiringName } from '../../model/volumes.ts'
 import type { VolumeEntry } from '../api/volume-types.ts'
 import type { DataObject, VolumeEnv } from './object-port.ts'
 
@@ -60,6 +62,10 @@ export async function readRecords(env: VolumeEnv, name: string, signal: AbortSig
 
 export function checkReady({ name, head }: VolumeRecords): void {
   if (head.state === 'ready') return
+  if (head.state === 'creating' && head.rollback) {
+    const advice = `wait, or if that was interrupted, run "holdfast volume rollback ${head.rollback.to}"`
+    throw new StoreError('CONDITION_FAILED', `volume ${name} is being rolled back: ${advice}`)
+  }
   const doing = head.state === 'creating' ? 'created' : 'deleted'
   throw new StoreError(
     'CONDITION_FAILED',
@@ -68,14 +74,20 @@ export function checkReady({ name, head }: VolumeRecords): void {
 }
 
 /** Rejects with ALREADY_EXISTS. */
-export async function createRecords(env: VolumeEnv, name: string, head: Head, signal: AbortSignal): Promise<void> {
+export async function createRecords(
+  env: VolumeEnv,
+  name: string,
+  head: Head,
+  signal: AbortSignal,
+  freesSpace = false,
+): Promise<void> {
   try {
     await env.objects.commit(
       [
         { kind: 'record', key: volumeKeys.head(name), text: JSON.stringify(head), ifVersion: 'absent' },
         { kind: 'record', key: volumeKeys.fence(name), text: JSON.stringify(emptyFence), ifVersion: 'absent' },
       ],
-      { signal },
+      { signal, freesSpace },
     )
   } catch (error) {
     if (!hasCode(error, 'CONDITION_FAILED')) throw error
@@ -125,6 +137,17 @@ export async function listData({ objects }: VolumeEnv, name: string, signal: Abo
   }
 }
 
+function historyOf(name: string, head: Head): Pick<VolumeEntry, 'expiry' | 'schedule' | 'rollingBackTo'> {
+  const { keepMs = 0, schedule, rollback, state } = head
+  const expiring = parseExpiringName(name)
+  if (expiring !== undefined)
+    return { expiry: { kind: expiring.kind, untilMs: (parseDate(expiring.time) || 0) + keepMs } }
+  return {
+    ...(schedule && { schedule: { everyMs: schedule.everyMs, keepMs: schedule.keepMs } }),
+    ...(state === 'creating' && rollback && { rollingBackTo: rollback.to }),
+  }
+}
+
 export function entryOf({ name, head, fence, changedMs }: VolumeRecords): VolumeEntry {
   const { size, state, readOnly, createdMs, replicas, write, source, attachment } = head
   return {
@@ -138,6 +161,7 @@ export function entryOf({ name, head, fence, changedMs }: VolumeRecords): Volume
     source,
     storedBytes: fence.bytes,
     objects: fence.objects,
+    ...historyOf(name, head),
     attachment: attachment && {
       client: attachment.client,
       mode: attachment.mode,

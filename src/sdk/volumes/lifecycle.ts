@@ -31,24 +31,28 @@ const copyAttempts = 3
 /** The time for undoing a failed or cancelled operation. */
 const cleanupMs = 10_000
 
-type Settings = Pick<Head, 'size' | 'regionBytes' | 'replicas' | 'write' | 'readOnly' | 'source'>
+type Settings = Pick<Head, 'size' | 'regionBytes' | 'replicas' | 'write' | 'readOnly' | 'source'> & {
+  /** Only for an expiring snapshot. */
+  readonly expiring?: (Pick<Head, 'keepMs' | 'schedule'> & { readonly freesSpace: boolean }) | undefined
+}
 
-function newHead(env: EngineEnv, settings: Settings, state: Head['state']): Head {
-  const { size, regionBytes, replicas, write, readOnly, source } = settings
+export function newHead(env: EngineEnv, settings: Settings, state: Head['state']): Head {
+  const { size, regionBytes, replicas, write, readOnly, source, expiring } = settings
   const identity = { format: volumeFormat, id: randomToken(env), createdMs: env.clock.wallMs() }
   const use = { state, writer: randomToken(env), attachment: null, holds: [] }
-  return { ...identity, size, regionBytes, replicas, write, readOnly, source, ...use }
+  const expiry = expiring && { keepMs: expiring.keepMs, schedule: expiring.schedule }
+  return { ...identity, size, regionBytes, replicas, write, readOnly, source, ...use, ...expiry }
 }
 
 /** Runs `work` even if the caller has cancelled, and ignores its failure. */
-async function cleanUp({ clock }: EngineEnv, work: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
+export async function cleanUp({ clock }: EngineEnv, work: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
   const scope = new Scope(clock, { timeoutMs: cleanupMs }, 'clean up')
   await work(scope.signal).catch(() => undefined)
   scope.close()
 }
 
 /** Makes fenced commits of up to `changesMax` items each. */
-async function commitInBatches<T>(
+export async function commitInBatches<T>(
   env: EngineEnv,
   { records, token, signal }: { readonly records: VolumeRecords; readonly token: string; readonly signal: AbortSignal },
   items: readonly T[],
@@ -77,7 +81,7 @@ async function build(
   const checkOwn = (now: VolumeRecords): void => {
     if (now.head.writer !== head.writer) throw new StoreError('FENCED', `volume ${name} was deleted meanwhile`)
   }
-  await createRecords(env, name, head, signal)
+  await createRecords(env, name, head, signal, settings.expiring?.freesSpace)
   try {
     const changes = await fill(await readRecords(env, name, signal), head.writer)
     return await changeHead(env, name, signal, (now) => {
@@ -152,14 +156,20 @@ class DeleteHold {
 /** Makes a snapshot or a clone. It copies one listing by reference, so it is the state after one commit of the source. */
 export async function copyVolume(
   env: EngineEnv,
-  { from, name, readOnly }: { readonly from: string; readonly name: string; readonly readOnly: boolean },
+  {
+    from,
+    name,
+    readOnly,
+    expiring,
+  }: Pick<Settings, 'readOnly' | 'expiring'> & { readonly from: string; readonly name: string },
   signal: AbortSignal,
 ): Promise<VolumeRecords> {
   for (let attempt = 1; ; attempt++) {
     const source = await readRecords(env, from, signal)
     checkReady(source)
     try {
-      return await build(env, name, { ...source.head, readOnly, source: from }, signal, async (records, token) => {
+      const settings = { ...source.head, readOnly, source: from, expiring }
+      return await build(env, name, settings, signal, async (records, token) => {
         const hold = new DeleteHold(env, source)
         try {
           await hold.renew(signal)
@@ -170,7 +180,8 @@ export async function copyVolume(
           if (after.fence.commits === before.fence.commits) checkListing(after, listing)
           await commitInBatches(env, { records, token, signal }, listing, async (batch) => {
             await hold.renew(signal)
-            return { copies: batch.map(({ key, size }) => ({ key: name + key.slice(from.length), size, from: key })) }
+            const copies = batch.map(({ key, size }) => ({ key: volumeKeys.moved(key, from, name), size, from: key }))
+            return { copies, freesSpace: expiring?.freesSpace === true }
           })
           return { size: after.head.size }
         } finally {
@@ -188,7 +199,7 @@ export async function copyVolume(
  * The first step of a deletion is a put, after which the volume is unusable. So the right to delete is tested before it,
  * with deletes whose condition cannot hold.
  */
-async function checkMayDelete({ objects }: EngineEnv, name: string, signal: AbortSignal): Promise<void> {
+export async function checkMayDelete({ objects }: EngineEnv, name: string, signal: AbortSignal): Promise<void> {
   const keys = [volumeKeys.head(name), volumeKeys.fence(name), `${volumeKeys.dataPrefix(name)}log`]
   try {
     await objects.commit(
@@ -200,29 +211,39 @@ async function checkMayDelete({ objects }: EngineEnv, name: string, signal: Abor
   }
 }
 
-export async function deleteVolume(env: EngineEnv, name: string, force: boolean, signal: AbortSignal): Promise<void> {
+/** Throws if the volume must not be deleted. `check` repeats that test on later records. */
+export async function prepareDeletion(
+  env: EngineEnv,
+  name: string,
+  force: boolean,
+  signal: AbortSignal,
+): Promise<{ readonly found: VolumeRecords; readonly check: (now: VolumeRecords) => void }> {
   await checkMayDelete(env, name, signal)
   const settings = { size: 1, regionBytes: 1, replicas: 1, write: 'one', readOnly: true, source: null } as const
   await replaceUnreadable(env, { name, head: newHead(env, settings, 'deleting'), force }, signal)
   const mayReplace = force ? () => true : await watchWriter(env, await readRecords(env, name, signal), signal)
-  await remove(env, name, signal, (now) => {
+  const check = (now: VolumeRecords): void => {
     const { head } = now
     if (head.attachment === null || mayReplace(now)) return
     throw attachedError(name, head.attachment, 'detach it there, or force the deletion (--force)')
-  })
+  }
+  const found = await readRecords(env, name, signal)
+  check(found)
+  return { found, check }
 }
 
-/** `check` throws if the volume must not be deleted. */
-async function remove(
+/** `check` throws if the volume must not be deleted. `keptAs` names the snapshot that keeps it. */
+export async function remove(
   env: EngineEnv,
   name: string,
   signal: AbortSignal,
   check: (records: VolumeRecords) => void,
+  keptAs?: string,
 ): Promise<void> {
   const token = randomToken(env)
   const records = await changeHead(env, name, signal, (now) => {
     check(now)
-    return { state: 'deleting', writer: token, attachment: null }
+    return { state: 'deleting', writer: token, attachment: null, rollback: undefined, ...(keptAs && { keptAs }) }
   })
   const listing = await listData(env, name, signal)
   await commitInBatches(env, { records, token, signal }, listing, (deletes) => ({ deletes }))

@@ -58,6 +58,9 @@ export interface SpaceReport {
   readonly quotaBytes: number
   /** For each of those objects, whether a copy keeps its data. */
   readonly shared: readonly boolean[]
+  /** The cluster's time and its period of undo. A leader of release 0.6 or older gives 0. */
+  readonly timeMs: number
+  readonly undoMs: number
 }
 
 /** Reads verified bytes from `from` to `to`, exclusive. The last user of the result may return it to `pieceMemory`. */
@@ -72,8 +75,8 @@ export interface ObjectPort {
   record(key: string, signal: AbortSignal): Promise<StoredRecord | undefined>
   /** The objects under a prefix at one instant. Rejects with CHANGED if that cannot be done. */
   list(prefix: string, signal: AbortSignal): Promise<DataObject[]>
-  /** The distinct first segments of all keys. */
-  names(signal: AbortSignal): Promise<string[]>
+  /** The distinct starts of the keys below `prefix`, up to the next slash. */
+  names(signal: AbortSignal, prefix?: string): Promise<string[]>
   /** The signal applies to the reads too. */
   open(key: string, signal: AbortSignal): Promise<RangeReader>
   /** Keeps the objects readable for `open` with the same signal, even if they are deleted. */

@@ -73,10 +73,10 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
       }
       return found
     },
-    names: (signal) =>
+    names: (signal, prefix = '') =>
       unlessMissing(async () => {
         const names: string[] = []
-        for await (const { isPrefix, key } of objects.list(bucket, { delimiter: '/', signal })) {
+        for await (const { isPrefix, key } of objects.list(bucket, { prefix, delimiter: '/', signal })) {
           if (isPrefix) names.push(key.slice(0, -1))
         }
         return names
@@ -97,9 +97,10 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
     space: (keys, signal) =>
       traces.within(clock, { signal }, 'head', { bucket }, async (call) => {
         const request = { operations: keys.map((key) => ({ delete: { bucket, key } })), wantsSpace: true }
-        const { usableBytes, liveBytes, bytesLeft, shared } = await upload.meta.call('checkCommit', request, call)
+        const reply = await upload.meta.call('checkCommit', request, call)
+        const { usableBytes, liveBytes, bytesLeft, shared, timeMs, undoPeriodMs: undoMs } = reply
         const disks = { roomBytes: Math.max(0, usableBytes - liveBytes), usedBytes: liveBytes }
-        return { disks: usableBytes === 0 ? undefined : disks, quotaBytes: bytesLeft, shared }
+        return { disks: usableBytes === 0 ? undefined : disks, quotaBytes: bytesLeft, shared, timeMs, undoMs }
       }),
     commit: (changes, options) =>
       traces.within(clock, { signal: options.signal }, 'commit', { bucket }, async (call) => {

@@ -39,7 +39,15 @@ export async function findEntry(env: VolumeEnv, name: string, signal: AbortSigna
 }
 
 export async function listVolumes(env: VolumeEnv, signal: AbortSignal): Promise<VolumeEntry[]> {
-  const names = (await env.objects.names(signal)).sort()
+  return findEntries(env, (await env.objects.names(signal)).sort(), signal)
+}
+
+/** Leaves out those that do not exist. */
+export async function findEntries(
+  env: VolumeEnv,
+  names: readonly string[],
+  signal: AbortSignal,
+): Promise<VolumeEntry[]> {
   const entries: VolumeEntry[] = []
   for (let at = 0; at < names.length; at += listedAtOnce) {
     const found = await Promise.all(names.slice(at, at + listedAtOnce).map((name) => findEntry(env, name, signal)))

@@ -2,9 +2,16 @@
 
 import { StoreError } from '../../model/errors.ts'
 import type { WriteConcern } from '../../model/states.ts'
-import { attachModes, checkNewVolumeName, checkVolumeName, volumeLimits } from '../../model/volumes.ts'
+import {
+  attachModes,
+  checkNewVolumeName,
+  checkSchedule,
+  checkVolumeName,
+  expiringKinds,
+  volumeLimits,
+} from '../../model/volumes.ts'
 import type { CallLimits } from '../api/call-limits.ts'
-import type { OpenVolumeOptions, Volume, VolumeEntry, Volumes } from '../api/volume-types.ts'
+import type { OpenVolumeOptions, Volume, VolumeEntry, VolumeHistory, Volumes } from '../api/volume-types.ts'
 import { ByteBudget } from '../call/byte-budget.ts'
 import { within } from '../call/scope.ts'
 import { checkRecord, checkText, checkWholeNumber } from '../call/shapes.ts'
@@ -17,9 +24,13 @@ import type { EngineEnv } from './engine/state.ts'
 import { defaultTuning, type VolumeTuning } from './engine/tuning.ts'
 import { WriteBuffer } from './engine/write-buffer.ts'
 import { changeHead, checkReady, entryOf, readRecords } from './heads.ts'
-import { copyVolume, createVolume, deleteVolume } from './lifecycle.ts'
+import { copyVolume, createVolume } from './lifecycle.ts'
 import type { VolumeEnv } from './object-port.ts'
 import { releaseVolume } from './sessions/release.ts'
+import { listExpiring } from './snapshots/expiring.ts'
+import { removeVolume } from './snapshots/removal.ts'
+import { rollBack } from './snapshots/rollback.ts'
+import { setSchedule, takeScheduled } from './snapshots/schedule.ts'
 import { listVolumes } from './unreadable.ts'
 
 export interface VolumesOptions {
@@ -103,6 +114,45 @@ function engineEnv(base: VolumeEnv, tuning: VolumeTuning): EngineEnv {
   }
 }
 
+type Call = <T>(options: CallLimits, doing: string, work: (signal: AbortSignal) => Promise<T>) => Promise<T>
+
+function historyCalls(env: EngineEnv, call: Call): VolumeHistory {
+  return {
+    remove: async (name, options = {}) => {
+      checkText(name, 'the volume name')
+      return call(options, 'delete a volume', async (signal) => {
+        await checkDeletedName(env, name, signal)
+        return removeVolume(env, name, options, signal)
+      })
+    },
+    rollback: async (snapshot, options = {}) => {
+      checkName(snapshot)
+      if (!snapshot.includes('@')) refuse(`${snapshot} is not a snapshot: write VOLUME@SNAPSHOT`)
+      return call(options, 'roll a volume back', (signal) => rollBack(env, snapshot, options.force === true, signal))
+    },
+    schedule: async (name, schedule, options = {}) => {
+      checkName(name, checkNewVolumeName)
+      if (schedule !== null) {
+        checkRecord(schedule as unknown, 'the schedule')
+        checkSchedule(schedule)
+      }
+      return call(options, 'set the schedule of a volume', (signal) => setSchedule(env, name, schedule, signal))
+    },
+    takeScheduled: async (name, options = {}) => {
+      checkName(name, checkNewVolumeName)
+      return call(options, 'snapshot a volume', (signal) => takeScheduled(env, name, signal))
+    },
+    expiring: (options = {}) =>
+      call(options, 'list snapshots', (signal) => {
+        const { volume, kind } = options
+        if (volume !== undefined) checkName(volume, checkNewVolumeName)
+        if (kind !== undefined && !expiringKinds.includes(kind))
+          refuse(`the kind is unknown: use ${expiringKinds.join(', ')}`)
+        return listExpiring(env, options, signal)
+      }),
+  }
+}
+
 export function createVolumes(base: VolumeEnv, { write, tuning }: VolumesOptions = {}): VolumeClient {
   const env = engineEnv(base, { ...defaultTuning, ...tuning })
   const opened = new Set<Volume>()
@@ -113,7 +163,9 @@ export function createVolumes(base: VolumeEnv, { write, tuning }: VolumesOptions
       return work(signal)
     })
   }
+  const history = historyCalls(env, call)
   const volumes: Volumes = {
+    ...history,
     create: async (name, options) => {
       checkName(name, checkNewVolumeName)
       checkSize(options?.size)
@@ -143,13 +195,7 @@ export function createVolumes(base: VolumeEnv, { write, tuning }: VolumesOptions
       const copy = { from, name, readOnly: false }
       return entryOf(await call(options, 'clone a volume', (signal) => copyVolume(env, copy, signal)))
     },
-    delete: async (name, options = {}) => {
-      checkText(name, 'the volume name')
-      await call(options, 'delete a volume', async (signal) => {
-        await checkDeletedName(env, name, signal)
-        await deleteVolume(env, name, options.force === true, signal)
-      })
-    },
+    delete: async (name, options) => void (await history.remove(name, options)),
     release: async (name, options = {}) => {
       checkName(name)
       return call(options, 'release a volume', (signal) => releaseVolume(env, name, signal))

@@ -2,6 +2,7 @@
 
 import type { VNode } from 'preact'
 import { showBytes, showName } from '../../cli/format.ts'
+import { showInterval, showSchedule, showUntil } from '../../cli/volumes/history-text.ts'
 import { showSizes, showState } from '../../cli/volumes/tables.ts'
 import type { VolumesPage } from '../../console/protocol.ts'
 import { withQuery } from '../api.ts'
@@ -42,8 +43,44 @@ function CreateVolume(): VNode {
   )
 }
 
-function VolumeActions({ volume: entry }: { readonly volume: VolumesPage['volumes'][number] }): VNode {
-  const { name: volume, size, state, readOnly, attachment } = entry
+type Entry = VolumesPage['volumes'][number]
+
+function RollBack({ snapshot, isRestore }: { readonly snapshot: string; readonly isRestore: boolean }): VNode {
+  const [volume = '', part = ''] = snapshot.split('@')
+  const label = isRestore ? 'Restore' : 'Roll back'
+  const run = (values: Values) => operate('/api/volume/rollback', { ...values, volume, snapshot: part })
+  return (
+    <Action
+      label={label}
+      title={`${label} ${isRestore ? '' : 'to '}${showName(snapshot)}`}
+      danger={!isRestore}
+      run={run}
+    >
+      <p>
+        The volume {showName(volume)} gets the content and size of this snapshot. If it exists, it must be detached, and
+        is first saved as a snapshot that expires. No data moves.
+      </p>
+      <MoreOptions>
+        <Check name="force" flag="--force" label="Also if it is attached, or too damaged to be saved" />
+      </MoreOptions>
+    </Action>
+  )
+}
+
+function Schedule({ volume: { name: volume, schedule } }: { readonly volume: Entry }): VNode {
+  const run = (values: Values) => operate('/api/volume/schedule', { ...values, volume })
+  const [every, keep] = [schedule?.everyMs, schedule?.keepMs].map((ms) => (ms === undefined ? '' : showInterval(ms)))
+  return (
+    <Action label="Schedule" title={`Schedule snapshots of ${showName(volume)}`} submit="Save" run={run}>
+      <p>A snapshot can take as much space as the volume. Empty both fields to end the schedule.</p>
+      <Field label="Take one every" name="snapshotEvery" hint="For example 1h." initial={every ?? ''} />
+      <Field label="Keep each for" name="snapshotKeep" hint="For example 2d." initial={keep ?? ''} />
+    </Action>
+  )
+}
+
+function VolumeActions({ volume: entry }: { readonly volume: Entry }): VNode {
+  const { name: volume, size, state, readOnly, attachment, expiry, rollingBackTo } = entry
   const name = showName(volume)
   const run = (action: string) => (values: Values) => operate(`/api/volume/${action}`, { ...values, volume })
   return (
@@ -58,19 +95,30 @@ function VolumeActions({ volume: entry }: { readonly volume: VolumesPage['volume
             <p>It has {showBytes(size)} and can only grow. A client sees the new size when it connects again.</p>
             <Field label="New size" name="newSize" hint="For example 2TiB." required />
           </Action>
+          <Schedule volume={entry} />
         </>
       )}
+      {state === 'ready' && readOnly && <RollBack snapshot={volume} isRestore={expiry?.kind === 'removed'} />}
+      {rollingBackTo !== undefined && <RollBack snapshot={rollingBackTo} isRestore={false} />}
       {state === 'ready' && (
         <Action label="Clone" title={`Clone ${name}`} run={run('clone')}>
-          <p>
-            A clone is an independent, writable volume. No data moves.
-            {readOnly && ' To restore this snapshot, clone it and connect the client to the clone.'}
-          </p>
+          <p>A clone is an independent, writable volume. No data moves.</p>
           <Field label="Name of the clone" name="clone" required />
         </Action>
       )}
-      <Action label="Delete" title={`Delete ${name}`} danger run={run('delete')}>
-        <p>Its data is deleted permanently. Snapshots and clones that were made from it stay.</p>
+      <Action
+        label="Delete"
+        title={`Delete ${name}`}
+        danger
+        run={(values) => run('delete')({ ...values, unlessFinal: 'true' })}
+      >
+        <p>
+          {readOnly || state !== 'ready'
+            ? 'It is deleted permanently.'
+            : 'If undo is on, it keeps the volume for its period.'}{' '}
+          Snapshots and clones that were made from it stay.
+        </p>
+        {!readOnly && state === 'ready' && <Check name="now" flag="--now" label="Delete it permanently" />}
         {attachment !== null && (
           <Check name="force" flag="--force" label="Delete it although it is attached; its client gets I/O errors" />
         )}
@@ -79,9 +127,38 @@ function VolumeActions({ volume: entry }: { readonly volume: VolumesPage['volume
   )
 }
 
+function ExpiringTable({ expiring, name }: Pick<VolumesPage, 'expiring'> & { readonly name: string }): VNode {
+  const { canChange } = useRights()
+  const title = name === '' ? 'Removed volumes' : 'Snapshots that expire'
+  const head = ['Snapshot', 'Size#', 'Kept until (UTC)', ...(canChange ? ['Actions!'] : [])]
+  const rows = expiring.map((one) => ({
+    key: one.name,
+    cells: [
+      showName(one.name),
+      showBytes(one.size),
+      one.state === 'ready' ? showUntil(one) : one.state,
+      ...(canChange ? [<VolumeActions key="actions" volume={one} />] : []),
+    ],
+  }))
+  return (
+    <Panel title={title} note="they go earlier if their space is needed" wide>
+      <Table label={title} head={head} rows={rows} />
+    </Panel>
+  )
+}
+
 function VolumeTable({ volumes, total, nowMs }: VolumesPage): VNode {
   const { canChange } = useRights()
-  const head = ['Volume', 'Size#', 'Stored#', 'State', 'Client', 'Last seen', ...(canChange ? ['Actions!'] : [])]
+  const head = [
+    'Volume',
+    'Size#',
+    'Stored#',
+    'State',
+    'Machine',
+    'Last seen',
+    'Snapshots',
+    ...(canChange ? ['Actions!'] : []),
+  ]
   const rows = volumes.map((volume) => ({
     key: volume.name,
     cells: [
@@ -92,6 +169,13 @@ function VolumeTable({ volumes, total, nowMs }: VolumesPage): VNode {
       </span>,
       volume.attachment === null ? '' : showName(volume.attachment.client),
       volume.attachment === null ? '' : showAgo(volume.attachment.seenMs, nowMs),
+      volume.readOnly ? (
+        ''
+      ) : (
+        <a key="snapshots" href={linkTo('volumes', volume.name)}>
+          {volume.schedule ? showSchedule(volume.schedule) : 'no schedule'}
+        </a>
+      ),
       ...(canChange ? [<VolumeActions key="actions" volume={volume} />] : []),
     ],
   }))
@@ -130,7 +214,8 @@ export function Volumes({ name }: { readonly name: string }): VNode {
       <Pending value={value} error={error} />
       <div class="panels">
         {canChange && <Tasks view="volumes" />}
-        {value !== undefined && <VolumeTable {...value} />}
+        {value !== undefined && (name === '' || value.total > 0) && <VolumeTable {...value} />}
+        {value !== undefined && value.expiring.length > 0 && <ExpiringTable expiring={value.expiring} name={name} />}
       </div>
     </>
   )

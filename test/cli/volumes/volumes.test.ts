@@ -83,7 +83,7 @@ describe('holdfast volume', () => {
     expect(await json('volume clone vm1@monday vm2')).to.include({ name: 'vm2', size: 2 ** 40, readOnly: false })
     expect(await ok('volume info vm2')).to.match(/^created .* from vm1@monday\nstate +detached\n$/m)
     expect(await ok('volume ls')).to.match(/^vm1 +2.0 TiB +0 B +detached +- +-\nvm1@monday +1.0 TiB +0 B +snapshot /m)
-    expect(await json('volume rm vm1')).to.deep.equal({ name: 'vm1', removed: true })
+    expect(await json('volume rm vm1')).to.deep.equal({ name: 'vm1', removed: true, keptAs: null, reason: 'undo-off' })
     expect(await ok('volume rm vm1@monday')).to.equal('removed snapshot vm1@monday\n')
     expect((await json<VolumeEntry[]>('volume ls')).map(({ name }) => name)).to.deep.equal(['vm1@tuesday', 'vm2'])
   })

@@ -133,6 +133,11 @@ export class FakeVolumes implements Volumes {
   readonly release: () => never = unsupported
   readonly clone: () => never = unsupported
   readonly delete: () => never = unsupported
+  readonly remove: () => never = unsupported
+  readonly rollback: () => never = unsupported
+  readonly schedule: () => never = unsupported
+  readonly takeScheduled: () => never = unsupported
+  readonly expiring: () => never = unsupported
 
   add(name: string, size: number, fill = 0): Disk {
     const bytes = Buffer.alloc(Math.min(size, 2 ** 25), fill)

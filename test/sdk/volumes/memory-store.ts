@@ -25,8 +25,9 @@ interface StoredObject extends StoredRecord {
 
 type Uploads = ReadonlyMap<string, Uint8Array>
 
+/** As in the cluster, expiring snapshots do not count. */
 const sizeOf = (objects: ReadonlyMap<string, StoredObject>): number =>
-  [...objects.values()].reduce((sum, { bytes }) => sum + bytes.length, 0)
+  [...objects].reduce((sum, [key, { bytes }]) => sum + (key.includes('/@') ? 0 : bytes.length), 0)
 
 export class MemoryStore {
   objects: Map<string, StoredObject> = new Map()
@@ -43,6 +44,8 @@ export class MemoryStore {
   /** False for a cluster that is too old for that. */
   reportsSpace = true
   clusterVersion: number = newestVersion
+  /** The cluster's period of undo. */
+  undoMs = 0
   uploadingBytes = 0
   /** The total size of all uploads. */
   uploadedBytes = 0
@@ -53,14 +56,16 @@ export class MemoryStore {
     return [...distinct].reduce((sum, { length }) => sum + length, 0)
   }
 
-  space(keys: readonly string[]): SpaceReport {
+  space(keys: readonly string[], timeMs = 0): SpaceReport {
+    const undo = { timeMs, undoMs: this.undoMs }
     const quotaBytes = Math.max(0, this.quotaBytes - this.bytes)
-    if (!this.reportsSpace) return { disks: undefined, quotaBytes, shared: [] }
+    if (!this.reportsSpace) return { disks: undefined, quotaBytes, shared: [], ...undo }
     const roomBytes = this.isFull ? 0 : Math.max(0, this.capacityBytes - this.usedBytes)
     const all = [...this.objects.values()]
     return {
       disks: { roomBytes: copiesDefault * roomBytes, usedBytes: copiesDefault * this.usedBytes },
       quotaBytes,
+      ...undo,
       shared: keys.map((key) => all.filter(({ bytes }) => bytes === this.get(key).bytes).length > 1),
     }
   }
@@ -162,8 +167,9 @@ export class MemoryPort implements ObjectPort {
     return this.#call('list', prefix, signal, () => this.#store.list(prefix))
   }
 
-  names(signal: AbortSignal): Promise<string[]> {
-    const names = (): string[] => this.#store.list('').map(({ key }) => key.slice(0, key.indexOf('/')))
+  names(signal: AbortSignal, prefix = ''): Promise<string[]> {
+    const names = (): string[] =>
+      this.#store.list(prefix).map(({ key }) => key.slice(0, key.indexOf('/', prefix.length)))
     return this.#call('list', '', signal, () => [...new Set(names())])
   }
 
@@ -182,7 +188,7 @@ export class MemoryPort implements ObjectPort {
   }
 
   space(keys: readonly string[], signal: AbortSignal): Promise<SpaceReport> {
-    return this.#call('space', keys[0] ?? '', signal, () => this.#store.space(keys))
+    return this.#call('space', keys[0] ?? '', signal, () => this.#store.space(keys, Math.floor(this.#world.nowMs)))
   }
 
   async commit(changes: readonly ObjectChange[], options: CommitOptions): Promise<void> {

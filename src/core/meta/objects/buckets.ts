@@ -1,8 +1,9 @@
 /** Buckets and usage totals. Invariant: totals reflect every change and always fit in a record. */
 
 import { checkBucketSyntax, volumesBucket } from '../../../model/names.ts'
-import { volumesVersion } from '../../../model/volumes.ts'
+import { expiringVersion, volumesVersion } from '../../../model/volumes.ts'
 import type { CommitId } from '../../../model/ids.ts'
+import { expiringOfKey } from '../../volume/keys.ts'
 import { getBucketSettings, initSettings, removeSettings } from '../access/bucket-settings.ts'
 import { announceFeed } from '../feed/record.ts'
 import type { Command, Reply } from '../schema/commands.ts'
@@ -170,6 +171,14 @@ function checkCountable(bytes: number, where: string): void {
 }
 
 type Sized = Pick<ObjectRecord, 'size'>
+
+/** The objects of expiring snapshots count in no total, and so in no quota (docs/RULES.md, snapshot rule 5). */
+export function isCounted(
+  tx: Transaction,
+  { bucket, key }: { readonly bucket: Changed; readonly key: string },
+): boolean {
+  return bucket.name !== volumesBucket || tx.cluster().version < expiringVersion || expiringOfKey(key) === undefined
+}
 
 /** Accounts for a created, replaced or deleted object. */
 export function count(changed: Changed, before: Sized | undefined, after: Sized | undefined): void {

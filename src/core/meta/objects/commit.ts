@@ -17,7 +17,7 @@ import type { CommittedChunk, Operation, Reply } from '../schema/commands.ts'
 import type { StoredAttributes } from '../schema/attributes.ts'
 import type { OperationOptions } from '../schema/object-commands.ts'
 import { type Intake, takeChunk } from './acks.ts'
-import { checkBucketAt, count, mustBucketOrVolumes, Totals } from './buckets.ts'
+import { checkBucketAt, count, isCounted, mustBucketOrVolumes, Totals } from './buckets.ts'
 import {
   checkCondition,
   checkKeyAt,
@@ -164,6 +164,7 @@ export function dryRunCommit(tx: Transaction, changes: readonly Change[]): numbe
       countImport(tx, slot, admitVersion(tx, slot, options.imported, options.attributes), operation.size)
       continue
     }
+    if (!isCounted(tx, slot)) continue
     const marker = slot.settings.versioning === undefined ? undefined : { size: 0 }
     count(slot.bucket, replacedBy(tx, slot), operation.kind === 'put' ? operation : (source ?? marker))
   }
@@ -237,6 +238,8 @@ function plan<T extends Change>(
     return { operation, options, slot, source: undefined }
   }
   const slot = openSlot(tx, totals, operation, operation.kind === 'copy' ? 'copy' : 'client', sourceIp)
+  if (operation.kind === 'put' && operation.size > 0)
+    demand(isCounted(tx, slot), 'an expiring snapshot takes no new data: write to its volume')
   checkLatest(tx, slot, options.ifLatest)
   checkCondition(slot, operation.condition, options.ifS3Match)
   const source = operation.kind === 'copy' ? sourceOf(tx, operation, options) : undefined

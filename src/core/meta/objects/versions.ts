@@ -39,7 +39,7 @@ import {
 } from '../schema/records.ts'
 import { countWriters } from '../usage/stored.ts'
 import type { Transaction } from '../view.ts'
-import { type Changed, count } from './buckets.ts'
+import { type Changed, count, isCounted } from './buckets.ts'
 import { checkUnlocked } from './lock.ts'
 import { checkNewKey } from '../access/bucket-settings.ts'
 import { keepVersion } from '../undo/queue.ts'
@@ -226,7 +226,7 @@ export function addVersion(
   if (!isMarker) tx.put(slot.at, objectRecord, stored)
   else if (current !== undefined) tx.del(slot.at)
   noteDisplaced(tx, slot, isMarker)
-  count(bucket, destroyed, stored)
+  if (isCounted(tx, slot)) count(bucket, destroyed, stored)
   countWriters(tx, destroyed, stored)
   queueForErasure(tx, bucket.before.number, key, destroyed, stored)
   return { stored, destroyed }
@@ -239,7 +239,7 @@ export function addVersion(
 export function destroyVersion(tx: Transaction, slot: KeySlot, object: ObjectRecord, bypassGovernance: boolean): void {
   checkUnlocked(tx, slot.key, object, bypassGovernance)
   keepVersion(tx, slot, object, sequenceOf(object))
-  count(slot.bucket, object, undefined)
+  if (isCounted(tx, slot)) count(slot.bucket, object, undefined)
   countWriters(tx, object, undefined)
   queueForErasure(tx, slot.bucket.before.number, slot.key, object, undefined)
   const isCurrent = object === slot.current

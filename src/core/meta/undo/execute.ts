@@ -6,9 +6,19 @@ import type { Command } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
 import { setUndo } from './period.ts'
 import { forgetKept } from './queue.ts'
+import { dropSnapshot } from './snapshots.ts'
 import { noteWiped, requestWipe } from './wipes.ts'
 
-const kinds = ['setUndo', 'forgetKept', 'markKept', 'unmarkRestored', 'trimKept', 'requestWipe', 'noteWiped'] as const
+const kinds = [
+  'setUndo',
+  'forgetKept',
+  'markKept',
+  'unmarkRestored',
+  'trimKept',
+  'requestWipe',
+  'noteWiped',
+  'dropSnapshot',
+] as const
 
 export type UndoCommand = Extract<Command, { kind: (typeof kinds)[number] }>
 
@@ -22,6 +32,8 @@ export function executeUndoCommand(tx: Transaction, command: UndoCommand): void 
       return setUndo(tx, command)
     case 'forgetKept':
       return forgetKept(tx, command)
+    case 'dropSnapshot':
+      return dropSnapshot(tx, command)
     case 'markKept':
       return markKept(tx, command.bucket)
     case 'unmarkRestored':

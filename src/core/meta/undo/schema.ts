@@ -137,5 +137,10 @@ export const undoCommands = {
   setUndo: { tag: 1010, body: struct({ nowMs: uint, bucket: text, periodMs: optional(uint) }) },
   /** Forgets the entries below the position `end`. For the cause `period`, only those that have expired. */
   forgetKept: { tag: 1011, body: struct({ nowMs: uint, bucket: uint, end: uint, cause: limit }) },
+  /** Deletes an expiring snapshot's records and these objects. Unless `horizonMs` is 0, undo has yielded up to that time. */
+  dropSnapshot: {
+    tag: 1560,
+    body: struct({ nowMs: uint, name: text, headVersion: uint, keys: list(text), horizonMs: uint }),
+  },
   erase: { tag: 1012, body: struct({ nowMs: uint, bucket: text, number: uint, targets: list(eraseTarget) }) },
 }

@@ -12,6 +12,7 @@ import {
 } from '../../../core/meta/undo/read.ts'
 import { noPeriod, periodRecord, type QueueRecord, undoKeys } from '../../../core/meta/undo/schema.ts'
 import { volumesBucket } from '../../../model/names.ts'
+import { expiringVersion } from '../../../model/volumes.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { MetaPoints } from '../../state/queries.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
@@ -71,12 +72,15 @@ export function undoStatus(
   const nowMs = reportTimeMs(context)
   const setting = settingOf(points.defaults(), '', noPeriod)
   const horizons = on.length > 0 || setting.periodMs === 0 ? on : [horizonsAt(points, nowMs)(setting)]
+  const hasVolumes = (points.bucket(volumesBucket)?.objects ?? 0) > 0
+  const volumes = context.version < expiringVersion ? 'old-cluster' : setting.periodMs > 0 ? 'on' : 'off'
   const sum = (field: 'objects' | 'bytes'): number =>
     buckets.reduce((total, bucket) => Math.min(total + bucket[field], Number.MAX_SAFE_INTEGER), 0)
   return {
     defaultPeriodMs: setting.periodMs,
     bucketsOn: on.length,
     bucketsOff: existing.length - on.length,
+    ...(hasVolumes && { volumes }),
     objects: sum('objects'),
     bytes: sum('bytes'),
     ...latestHorizon(points.time(), nowMs, horizons.length === 0 ? [] : [...horizons, clusterUndoOf(points.records)]),

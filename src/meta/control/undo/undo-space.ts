@@ -17,6 +17,7 @@ import { type DiskView, isWritable } from '../nodes/views.ts'
 import { replicasAmong } from '../placement/write-capacity.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf, recordBytes } from '../space/footprint.ts'
+import { SnapshotSpace } from '../volumes/snapshot-space.ts'
 import type { KeptBytes } from './kept-bytes.ts'
 import type { Need, Needs } from './needs.ts'
 import type { Queued, UndoQueues } from './queues.ts'
@@ -48,6 +49,8 @@ const chunksMax = 2048
 /** Passes take at most one part in this many of the leader's time to estimate. */
 const restFactor = 20
 const restMs = 250
+/** The expiring snapshots that go with each group of `YieldOrder`. */
+const stages = ['old', 'scheduled', 'all'] as const
 
 /** True if the entry helps, but only needs that can wait until they have grown to its size. */
 function isTooLarge(freed: Footprint, needs: Needs): boolean {
@@ -65,6 +68,7 @@ export class UndoSpace {
   /** By the first disk of each filesystem. */
   readonly #debts = new Map<DiskNumber, UndoDebt>()
   readonly #order: YieldOrder
+  readonly #snapshots: SnapshotSpace
   readonly #turn = new Semaphore(1)
   readonly #worker: Worker
   readonly #alarm: Alarm
@@ -74,6 +78,7 @@ export class UndoSpace {
     this.#context = context
     this.#parts = parts
     this.#order = new YieldOrder(context)
+    this.#snapshots = new SnapshotSpace(context, parts.trash)
     this.#worker = new Worker(context, 'limit the space of undo', () => this.#pay())
     this.#alarm = new Alarm(context, () => this.#worker.kick())
   }
@@ -122,10 +127,17 @@ export class UndoSpace {
       await spares.trim(needs, beforeMs, trimmed, () => this.#progressed())
       if (trimmed.size > 0) this.#parts.trimmed()
       let count = 0
-      for (const admits of lacks() ? this.#order.groups(await queues.read(), demand.takesRecent) : []) {
+      const groups = lacks() ? this.#order.groups(await queues.read(), demand.takesRecent) : []
+      for (const [group, admits] of groups.entries()) {
         while (lacks()) {
           this.#progressed()
-          const chosen = await this.#choose(await queues.oldest(undoBatchMax, admits), needs, demand)
+          const oldest = await queues.oldest(undoBatchMax, admits)
+          const snapshots = await this.#releaseSnapshots(group, oldest, needs, demand)
+          if (snapshots === 'freed') {
+            count++
+            continue
+          }
+          const chosen = snapshots === 'wait' ? snapshots : await this.#choose(oldest, needs, demand)
           if (chosen === 'wait') return count > 0
           if (chosen.length === 0 || !(await queues.forget(chosen, 'space'))) break
           count += chosen.length
@@ -135,6 +147,32 @@ export class UndoSpace {
     } finally {
       release()
     }
+  }
+
+  /**
+   * Takes the expiring snapshots that are older than the group's next version. Scheduled ones go before all recent versions,
+   * and those wait for a snapshot whose backup is about to yield.
+   */
+  async #releaseSnapshots(
+    group: number,
+    [next]: Queued[],
+    needs: Needs,
+    demand: Demand,
+  ): Promise<'freed' | 'wait' | 'none'> {
+    const context = this.#context
+    const stage = stages[group]
+    // A snapshot's data is not free at once, so it helps only a demand that looks ahead.
+    if (stage === undefined || demand.aheadMs === 0) return 'none'
+    const nextMs = stage === 'scheduled' ? undefined : next?.entry?.removedMs
+    const outcome = await this.#snapshots.release(needs, {
+      ...demand,
+      stage,
+      beforeMs: nextMs === undefined ? Number.POSITIVE_INFINITY : context.startOf(nextMs),
+      isOld: (dateMs) => this.#order.isOld(dateMs),
+      progressed: () => this.#progressed(),
+    })
+    if (outcome !== 'claimed') return outcome
+    return stage === 'old' || context.replicator.refusesGrowth() ? 'none' : 'wait'
   }
 
   #progressed(): void {

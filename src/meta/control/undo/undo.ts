@@ -4,6 +4,7 @@ import type { Deletes } from '../gc/deletes.ts'
 import type { Garbage } from '../gc/garbage.ts'
 import type { Repair } from '../repair/repair.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { SnapshotExpiry } from '../volumes/snapshot-expiry.ts'
 import { type WipeParts, Wipes } from '../wipes/wipes.ts'
 import { UndoDamage } from './damage.ts'
 import { UndoExpiry } from './expiry.ts'
@@ -28,6 +29,7 @@ export class Undo {
   readonly space: UndoSpace
   readonly isMetaShort: () => boolean
   readonly wipes: Wipes
+  readonly #snapshots: SnapshotExpiry
   readonly #bytes: KeptBytes
   readonly #garbage: Garbage
 
@@ -39,6 +41,7 @@ export class Undo {
     this.#garbage = garbage
     this.isMetaShort = () => space.warnings.isMetaShort()
     this.expiry = new UndoExpiry(context, queues, this.isMetaShort)
+    this.#snapshots = new SnapshotExpiry(context)
     this.damage = new UndoDamage(context, topology)
     this.marks = new KeptMarks(context, queues, () => repair.queue.size > 0 || !repair.queue.unlisted.isEmpty)
     const spares = (this.spares = new SpareReplicas(context, parts, this.marks))
@@ -51,6 +54,7 @@ export class Undo {
     this.wipes.start()
     this.expiry.start()
     this.marks.start()
+    this.#snapshots.start()
   }
 
   queueChanged(bucket: number, bytes: number): void {

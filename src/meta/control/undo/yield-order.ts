@@ -31,6 +31,11 @@ export class YieldOrder {
     return this.#context.confirmedMs() - this.#recentMs
   }
 
+  isOld(dateMs: number): boolean {
+    const context = this.#context
+    return expiryMs(context.time, dateMs, this.#recentMs, context.env.clock.wallMs()) <= context.confirmedMs()
+  }
+
   /** Call it on writes to a filled filesystem, so that their buckets are known when space runs out. */
   watch(queues: Queues, isShort: boolean): void {
     if (!isShort) this.#before = undefined
@@ -47,14 +52,13 @@ export class YieldOrder {
   /** The groups of versions, first to last. Each is used up before the next. */
   groups(queues: Queues, takesRecent: boolean): Admits[] {
     const context = this.#context
-    const [nowMs, confirmedMs] = [context.env.clock.wallMs(), context.confirmedMs()]
+    const nowMs = context.env.clock.wallMs()
     const namedFrom = new Map<number, number>()
     const isNamed: Admits = (bucket, removedMs) => {
       if (!namedFrom.has(bucket)) namedFrom.set(bucket, this.#namedFromMs(bucket, queues.get(bucket), nowMs))
       return removedMs >= (namedFrom.get(bucket) ?? 0)
     }
-    const isOld: Admits = (bucket, removedMs) =>
-      expiryMs(context.time, removedMs, this.#recentMs, nowMs) <= confirmedMs && !isNamed(bucket, removedMs)
+    const isOld: Admits = (bucket, removedMs) => this.isOld(removedMs) && !isNamed(bucket, removedMs)
     if (!takesRecent) return [isOld]
     const cause = this.#cause(queues)
     const isOfCause: Admits = (bucket, removedMs) =>

@@ -3,6 +3,7 @@
 import type { Field } from '../../../model/document-field.ts'
 import type { BatchCallName } from '../../../model/apply/batch.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import type { Volumes } from '../../api/volume-types.ts'
 import type { MetaCaller, MetaRequestOf } from '../../meta/calls.ts'
 import type { ArchiveChecks, CheckOptions } from '../archive-checks.ts'
 import type { AppliedChange } from '../types.ts'
@@ -43,6 +44,7 @@ export function timeText(ms: number, zero = 'off'): string {
 
 export interface TestTools extends CheckOptions {
   readonly meta: MetaCaller
+  readonly volumes: Volumes
   readonly archives: () => Promise<ArchiveChecks>
 }
 

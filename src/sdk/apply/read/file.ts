@@ -22,6 +22,7 @@ import { readArchive, type WantedArchive } from './archives.ts'
 import { type Quota, readBucket, readQuota, type WantedBucket } from './buckets.ts'
 import { readDefaults, type WantedDefaults } from './defaults.ts'
 import { listOf, membersOf, unlessOff } from './values.ts'
+import { readVolume, type WantedVolume } from './volumes.ts'
 
 export interface Wanted extends Pick<AccessContext, 'removed'> {
   readonly field: Field
@@ -36,6 +37,7 @@ export interface Wanted extends Pick<AccessContext, 'removed'> {
   readonly address: WantedAddress | undefined
   readonly defaults: WantedDefaults | undefined
   readonly archives: readonly WantedArchive[]
+  readonly volumes: readonly WantedVolume[]
 }
 
 const sections = [
@@ -49,11 +51,13 @@ const sections = [
   'roles',
   'alerts',
   'archives',
+  'volumes',
   'remove',
 ] as const
 
 function readRemoved(field: Field | undefined): AccessContext['removed'] {
   field?.at('buckets')?.fail('apply never removes a bucket: use "holdfast rb BUCKET"')
+  field?.at('volumes')?.fail('apply never removes a volume: use "holdfast volume rm VOLUME"')
   field?.at('alerts')?.fail('to remove an alert target, write NAME: none under alerts')
   field?.at('archives')?.fail('to remove an archive, write NAME: none under archives')
   const { users, keys, groups, roles, policies } = membersOf(field, ['users', 'keys', 'groups', 'roles', 'policies'])
@@ -101,6 +105,7 @@ export function readWanted(file: ApplyFile): Wanted {
     address: given.address && readAddress(given.address),
     defaults: given.defaults && readDefaults(given.defaults),
     archives: each(given.archives, readArchive),
+    volumes: each(given.volumes, readVolume),
   }
   const ids = new Set<string>()
   for (const key of wanted.users.flatMap(({ keys }) => keys)) {

@@ -87,6 +87,20 @@ const volumes: Script = {
   },
 }
 
+const snapshots: Script = {
+  name: 'expiring snapshots',
+  since: 7,
+  run: async (t) => {
+    await t.show('defaults set --undo 7d')
+    await t.show(`volume import ${await t.file('image', 'x'.repeat(4096))} image --size 1MiB`)
+    await t.show('volume snapshot image first')
+    await t.change('volume schedule image --every 1h --keep 2d')
+    await t.change('volume rollback image@first')
+    await t.change('volume rm image')
+    await t.show('volume ls image')
+  },
+}
+
 const fullDisks: Script = {
   name: 'removals while all disks are full',
   since: 2,
@@ -102,4 +116,4 @@ const fullDisks: Script = {
   },
 }
 
-export const dataScripts: readonly Script[] = [objects, versions, large, volumes, fullDisks]
+export const dataScripts: readonly Script[] = [objects, versions, large, volumes, snapshots, fullDisks]

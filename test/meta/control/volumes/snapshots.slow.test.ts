@@ -1,0 +1,102 @@
+/** The leader's expiry of snapshots, and their yielding on full disks, in virtual time. */
+
+import { expect } from 'chai'
+import { followSchedules } from '../../../../src/server/volumes/schedules.ts'
+import { content } from '../../../support/content.ts'
+import { codeOf } from '../../../support/outcomes.ts'
+import { body, SmallDisks } from '../space/kit.ts'
+
+const minuteMs = 60_000
+
+async function start(room: number) {
+  const site = await new SmallDisks().start([room])
+  const { cluster, store } = site
+  const { volumes } = store
+  await cluster.run(store.admin.undo.set({ periodMs: 60 * minuteMs }))
+  return {
+    site,
+    cluster,
+    store,
+    create: (name: string, bodies: number) => {
+      const bytes = content(7, bodies * body.length)
+      return cluster.run(volumes.create(name, { size: bytes.length, replicas: 1, fill: (one) => one.write(0, bytes) }))
+    },
+    remove: async (name: string) => (await cluster.run(volumes.remove(name))).keptAs ?? '',
+    kept: async () => (await cluster.run(volumes.expiring())).map(({ name }) => name),
+  }
+}
+
+describe('expiring snapshots on the leader', () => {
+  it('go after their period, but not while deletes are held (snapshot rule 4)', async () => {
+    const { cluster, store, create, kept } = await start(100)
+    await create('v', 2)
+    await cluster.run(store.volumes.schedule('v', { everyMs: minuteMs, keepMs: 2 * minuteMs }))
+    await cluster.run(store.volumes.takeScheduled('v'))
+    await cluster.run(store.volumes.delete('v', { now: true }))
+    await cluster.pass(1.5 * minuteMs)
+    expect(await kept()).to.have.length(1)
+    const note = { machine: 'one', path: '/data', timeMs: 1, incarnation: 1, index: 1 }
+    await cluster.run(store.admin.deletes.report({ ...note, kind: 'rollback' }))
+    await cluster.pass(2 * minuteMs)
+    expect(await kept()).to.have.length(1)
+    await cluster.run(store.admin.deletes.resume({ giveUp: true }))
+    await cluster.pass(1.1 * minuteMs)
+    expect(await kept()).to.deep.equal([])
+    expect((await cluster.run(store.list('.volumes').next())).done).to.equal(true)
+  })
+
+  it('outlast a clock that jumps ahead (snapshot rule 4)', async () => {
+    const { cluster, create, remove, kept } = await start(100)
+    await create('v', 1)
+    const name = await remove('v')
+    for (const { host } of cluster.metas) host.wallOffsetMs = 365 * 24 * 60 * minuteMs
+    await cluster.pass(2.1 * minuteMs)
+    expect(await kept()).to.deep.equal([name])
+  })
+
+  it('stay on full disks until a put needs their space, and then yield oldest first (snapshot rule 5)', async () => {
+    const { site, cluster, store, create, remove, kept } = await start(60)
+    for (const name of ['shared', 'first', 'second']) await create(name, 12)
+    await cluster.run(store.volumes.clone('shared', 'clone'))
+    await site.fill()
+    const [shared, , second] = [await remove('shared'), await remove('first'), await remove('second')]
+    await cluster.pass(20_000)
+    expect(await kept()).to.have.length(3)
+    expect(await site.put('new')).to.equal('none')
+    await cluster.pass(10_000)
+    expect(await kept(), 'one that frees nothing stays').to.deep.equal([second, shared])
+    expect((await cluster.run(store.admin.status())).undo).to.include({ limitedBy: 'space', volumes: 'on' })
+    expect((await site.fill('more')).length).to.be.at.least(20)
+    expect(await kept()).to.deep.equal([shared])
+  })
+
+  it('count in no quota, and take no new data (snapshot rule 5)', async () => {
+    const { cluster, store, create, remove } = await start(100)
+    const { storedBytes: bytes, objects } = await create('v', 2)
+    await cluster.run(store.admin.quotas.set('.volumes', { bytesMax: bytes, objectsMax: objects + 2 }))
+    const name = await remove('v')
+    expect(await cluster.run(store.admin.status())).to.include({ bytes: 0, objects: 0 })
+    await cluster.run(store.volumes.rollback(name))
+    await cluster.run(store.volumes.delete(name))
+    expect(await cluster.run(store.admin.status())).to.include({ bytes, objects: objects + 2 })
+    const put = { bucket: '.volumes', key: `${name.replace('@', '/@')}/data/0/1-ab`, body, replicas: 1 }
+    expect(await cluster.run(codeOf(store.commit([{ put }])))).to.equal('INVALID_ARGUMENT')
+  })
+
+  it('are a finding when no server takes them, until one does (snapshot rule 6)', async () => {
+    const { cluster, store, create, kept } = await start(100)
+    await create('v', 1)
+    await cluster.run(store.volumes.schedule('v', { everyMs: minuteMs, keepMs: 2 * minuteMs }))
+    const findings = async () => (await cluster.run(store.admin.status())).codes.map(({ summary }) => summary).join()
+    await cluster.pass(21 * minuteMs)
+    expect(await findings()).to.include('volume v has had no scheduled snapshot')
+    const stop = new AbortController()
+    const source = { volumes: store.volumes, isLeader: async () => true }
+    const following = followSchedules(cluster.process({ tls: false }), source, stop.signal)
+    await cluster.pass(6 * minuteMs)
+    expect(await findings()).not.to.include('snapshot')
+    expect((await kept()).length).to.be.within(2, 4)
+    stop.abort()
+    await cluster.run(following)
+  })
+})

@@ -4,8 +4,10 @@ import { type ErrorCode, isStoreError } from '../../model/errors.ts'
 import type { CallLimits } from '../../sdk/api/call-limits.ts'
 import type { VolumeEntry, Volumes } from '../../sdk/api/volume-types.ts'
 
-function emptyAt(code: ErrorCode): (error: unknown) => VolumeEntry[] {
-  return (error) => {
+async function unless(code: ErrorCode, read: () => Promise<VolumeEntry[]>): Promise<VolumeEntry[]> {
+  try {
+    return await read()
+  } catch (error) {
     if (isStoreError(error) && error.code === code) return []
     throw error
   }
@@ -17,11 +19,11 @@ export async function findFamily(
   name: string,
   limits: CallLimits,
 ): Promise<{ readonly own: VolumeEntry[]; readonly expiring: VolumeEntry[] }> {
-  if (name.includes('@')) return { own: [await volumes.info(name, limits)], expiring: [] }
-  const expiring = await volumes.expiring({ ...limits, volume: name }).catch(emptyAt('PERMISSION_DENIED'))
-  const all = await volumes.list(limits).catch(emptyAt('PERMISSION_DENIED'))
+  const alone = async (): Promise<VolumeEntry[]> => [await volumes.info(name, limits)]
+  if (name.includes('@')) return { own: await alone(), expiring: [] }
+  const expiring = await unless('PERMISSION_DENIED', () => volumes.expiring({ ...limits, volume: name }))
+  const all = await unless('PERMISSION_DENIED', () => volumes.list(limits))
   const own = all.filter((one) => one.name === name || one.name.startsWith(`${name}@`))
   if (own.length > 0) return { own, expiring }
-  const alone = volumes.info(name, limits).then((one) => [one])
-  return { own: await (expiring.length === 0 ? alone : alone.catch(emptyAt('NOT_FOUND'))), expiring }
+  return { own: await (expiring.length === 0 ? alone() : unless('NOT_FOUND', alone)), expiring }
 }

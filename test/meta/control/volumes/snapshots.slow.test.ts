@@ -1,15 +1,22 @@
 /** The leader's expiry of snapshots, and their yielding on full disks, in virtual time. */
 
 import { expect } from 'chai'
+import type { Volume } from '../../../../src/sdk/api/volume-types.ts'
 import { followSchedules } from '../../../../src/server/volumes/schedules.ts'
-import { content } from '../../../support/content.ts'
+import { TaskRegistry } from '../../../../src/telemetry/task-registry.ts'
 import { codeOf } from '../../../support/outcomes.ts'
 import { body, SmallDisks } from '../space/kit.ts'
 
 const minuteMs = 60_000
 
 async function start(room: number) {
-  const site = await new SmallDisks().start([room])
+  const site = new SmallDisks()
+  const envOf = site.cluster.env.bind(site.cluster)
+  site.cluster.env = (host) => {
+    const env = envOf(host)
+    return { ...env, tasks: new TaskRegistry(env.clock) }
+  }
+  await site.start([room])
   const { cluster, store } = site
   const { volumes } = store
   await cluster.run(store.admin.undo.set({ periodMs: 60 * minuteMs }))
@@ -18,8 +25,11 @@ async function start(room: number) {
     cluster,
     store,
     create: (name: string, bodies: number) => {
-      const bytes = content(7, bodies * body.length)
-      return cluster.run(volumes.create(name, { size: bytes.length, replicas: 1, fill: (one) => one.write(0, bytes) }))
+      // The simulated extents take only small chunks, so each body gets a region.
+      const fill = async (volume: Volume): Promise<void> => {
+        for (let at = 0; at < bodies; at++) await volume.write(at * 2 ** 30, body).then(() => volume.flush())
+      }
+      return cluster.run(volumes.create(name, { size: bodies * 2 ** 30, replicas: 1, fill }))
     },
     remove: async (name: string) => (await cluster.run(volumes.remove(name))).keptAs ?? '',
     kept: async () => (await cluster.run(volumes.expiring())).map(({ name }) => name),

@@ -27,7 +27,7 @@ import { login } from './login.ts'
 import { migration } from './migration.ts'
 import { wire } from './wire.ts'
 import { incidents, repair } from './repair.ts'
-import { snapshots } from './snapshots.ts'
+import { volumeSnapshots } from './volume-snapshots.ts'
 import { volumes } from './volumes.ts'
 import { type Finder, type Mutant, mutant } from './mutant.ts'
 
@@ -438,7 +438,7 @@ export const mutants: readonly Mutant[] = [
   ...recovery,
   ...journal,
   ...volumes,
-  ...snapshots,
+  ...volumeSnapshots,
   ...login,
   ...migration,
   ...simulatedRecovery,

@@ -11,7 +11,7 @@ const rollback = 'sdk/volumes/snapshots/rollback.js'
 const expiry = 'core/volume/expiry.js'
 const passes = 'meta/control/volumes/snapshot-expiry.js'
 
-export const snapshots: readonly Mutant[] = [
+export const volumeSnapshots: readonly Mutant[] = [
   mutant('snapshot rule 1: a removal ignores a later writer', 'sdk/volumes/snapshots/stop-writer.js', client, [
     'head.writer !== before.head.writer',
     'false',

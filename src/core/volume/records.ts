@@ -29,7 +29,11 @@ export interface Attachment {
   readonly mode: AttachMode
   readonly sinceMs: number
   /** From cluster version 7. `isClean` says that it has taken no write since a migration gave it the volume. */
-  readonly session?: SessionName & { readonly isClean?: boolean }
+  readonly session?: SessionName & {
+    readonly isClean?: boolean
+    /** Its gateway is a plain `holdfast nbd`, and not that of `volume attach`. */
+    readonly isPlain?: boolean
+  }
   /** The other session of a migration. It counts up `beats` to show that it is alive. */
   readonly standby?: SessionName & { readonly beats: number; readonly isAsking: boolean }
 }

@@ -38,8 +38,8 @@ export function afterSighting(before: Watched | undefined, now: Sighting, elapse
   }
 }
 
-/** What a client without a session has left decides whether its gateway may simply start again. */
-type Stall = 'session' | 'write-back' | 'write-through' | 'quota' | 'space' | 'nodes' | 'abandoned'
+/** The first four are kinds of silent clients. Only one in write-back mode without a session may have lost writes. */
+type Stall = 'session' | 'plain-session' | 'write-back' | 'write-through' | 'quota' | 'space' | 'nodes' | 'abandoned'
 
 const obstacles: Readonly<Record<string, Stall>> = {
   QUOTA_EXCEEDED: 'quota',
@@ -53,7 +53,8 @@ function stallOf({ name, attachment, fence, predatesRestore, silentMs, blockedMs
   }
   // A killed export or drill leaves an attachment, and a restore brings back those that have ended since.
   if (predatesRestore || attachment.mode === 'read-only' || name.startsWith('holdfast-drill-')) return 'abandoned'
-  return attachment.session === undefined ? attachment.mode : 'session'
+  if (attachment.session === undefined) return attachment.mode
+  return attachment.session.isPlain === true ? 'plain-session' : 'session'
 }
 
 export function isStalled(volume: Watched): boolean {
@@ -80,7 +81,8 @@ function adviceFor({ stall, machine, volumes, isNamed }: Group): string {
   const restart = `run "sudo systemctl restart holdfast-nbd" on ${there}, or start "holdfast nbd" there as before`
   const release = `"holdfast volume release ${name}"`
   const advice: Record<Stall, string> = {
-    session: `${restart}. If that machine has rebooted or is lost, run "sudo holdfast volume attach ${name}" where the volume is needed, or ${release}`,
+    session: `run "sudo systemctl restart holdfast-volumes" on ${there}. If that machine has rebooted or is lost, run "sudo holdfast volume attach ${name}" where the volume is needed, or ${release}`,
+    'plain-session': `${restart}. If that machine has rebooted or is lost, stop the guest or mount, and run ${release}`,
     'write-back': `stop the guest or mount first, because it may have lost writes. Then run ${release}, and start the gateway and the guest again`,
     'write-through': `${restart}. If the volume is no longer in use, run ${release}`,
     quota: 'remove snapshots, or raise the quota of .volumes or of the cluster with "holdfast quota set"',

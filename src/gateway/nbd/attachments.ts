@@ -213,7 +213,7 @@ export class Attachments implements Exports {
     if (spools !== undefined && mode === 'write-back') {
       const settings = { client, machine: spools.machine, replaces: takeOver ? 'any' : 'none', signal } as const
       try {
-        return await beginSession(volumes, name, spools.folders.folder(name), settings)
+        return await beginSession(volumes, name, spools.folders.folder(name), { ...settings, isPlain: true })
       } catch (error) {
         if (!isStoreError(error) || (error.code !== 'INCOMPATIBLE_VERSION' && error.code !== 'NO_SPACE')) throw error
         log.warn('volume has no spool, so a crash loses unflushed writes', { volume: name, reason: error.message })

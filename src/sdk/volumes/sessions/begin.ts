@@ -23,6 +23,8 @@ export interface BeginOptions extends SessionSettings {
   readonly machine: string
   /** Which other session it replaces. `silent` is only for a new user, to whom lost writes are a power cut. */
   readonly replaces: 'none' | 'silent' | 'any'
+  /** As in the head. */
+  readonly isPlain?: boolean | undefined
   /** Joins the present session, if there is one. */
   readonly incoming?: boolean | undefined
   /** Waits out an outage. */
@@ -70,7 +72,8 @@ async function claim(
       throw attachedError(now.name, before, `detach it there, or take it over (${flag})`)
     }
     records = now
-    return { client, mode: 'write-back', sinceMs: env.clock.wallMs(), session: { id, machine } }
+    const session = { id, machine, ...(options.isPlain && { isPlain: true }) }
+    return { client, mode: 'write-back', sinceMs: env.clock.wallMs(), session }
   })
   return { records, volume }
 }

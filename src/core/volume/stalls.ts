@@ -81,7 +81,7 @@ function adviceFor({ stall, machine, volumes, isNamed }: Group): string {
   const restart = `run "sudo systemctl restart holdfast-nbd" on ${there}, or start "holdfast nbd" there as before`
   const release = `"holdfast volume release ${name}"`
   const advice: Record<Stall, string> = {
-    session: `run "sudo systemctl restart holdfast-volumes" on ${there}. If that machine has rebooted or is lost, run "sudo holdfast volume attach ${name}" where the volume is needed, or ${release}`,
+    session: `run "sudo systemctl restart holdfast-volumes" on ${there}. If that machine has rebooted or is lost, start the guest or attach the volume again, on any machine. If it is no longer in use, run ${release}`,
     'plain-session': `${restart}. If that machine has rebooted or is lost, stop the guest or mount, and run ${release}`,
     'write-back': `stop the guest or mount first, because it may have lost writes. Then run ${release}, and start the gateway and the guest again`,
     'write-through': `${restart}. If the volume is no longer in use, run ${release}`,

@@ -16,7 +16,7 @@ function summaries(watched: readonly Watched[], maySee = (_: string): boolean =>
 describe('the findings about stalled volumes', () => {
   it('advise a restart for a session, and an attach if its machine is lost', () => {
     expect(summaries([silent('vm1', 'hv1')]).join()).to.match(
-      /restart holdfast-volumes" on machine hv1.*"sudo holdfast volume attach vm1" where/,
+      /restart holdfast-volumes" on machine hv1.*attach the volume again.*"holdfast volume release vm1"/,
     )
   })
 

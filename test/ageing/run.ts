@@ -16,6 +16,7 @@ import { objects } from './features/objects.ts'
 import { rescue } from './features/rescue.ts'
 import { restarts } from './features/restarts.ts'
 import { s3 } from './features/s3.ts'
+import { snapshots } from './features/snapshots.ts'
 import { stripes } from './features/stripes.ts'
 import { undo } from './features/undo.ts'
 import { uploads } from './features/uploads.ts'
@@ -27,6 +28,7 @@ const allFeatures = [
   objects,
   s3,
   undo,
+  snapshots,
   claims,
   fullDisks,
   stripes,

@@ -37,6 +37,10 @@ export const volumeSnapshots: readonly Mutant[] = [
     '![...freed.keys()].some((disk) => (needs.get(disk)?.bytes ?? 0) > 0)',
     'false',
   ]),
+  mutant('snapshot rule 5: a writer leaves dead data to a snapshot', 'meta/control/volumes/writer-room.js', leader, [
+    'Number(isKept)',
+    '0',
+  ]),
   mutant('snapshot rule 5: expiring snapshots count in quotas', 'core/meta/objects/buckets.js', leader, [
     'expiringOfKey(key) === undefined',
     'true',

@@ -6,7 +6,10 @@ import type { Leadership } from '../control/leadership.ts'
 import type { HandlerDeps } from './deps.ts'
 
 /** Deleted data never counts as live, even if it must stay for long. More merges would only add to it. */
-async function capacityOf({ topology, garbage }: Leadership): Promise<holdfast.v1.CheckCommitReply.$Properties> {
+async function capacityOf(
+  { topology, garbage }: Leadership,
+  leastRoomBytes: number,
+): Promise<holdfast.v1.CheckCommitReply.$Properties> {
   const deletedBytes = Object.values(await garbage.usage.read()).reduce((sum, bytes) => sum + bytes, 0)
   let [storedBytes, roomBytes] = [0, 0]
   for (const disk of topology.disks.values()) {
@@ -14,7 +17,8 @@ async function capacityOf({ topology, garbage }: Leadership): Promise<holdfast.v
     storedBytes += disk.liveBytes
     roomBytes += disk.compactableBytes + disk.freeForNewBytes / topology.filesystems.groupOf(disk).length
   }
-  return { usableBytes: Math.floor(storedBytes + roomBytes), liveBytes: Math.max(0, storedBytes - deletedBytes) }
+  const liveBytes = Math.max(0, storedBytes - deletedBytes)
+  return { usableBytes: Math.floor(Math.max(storedBytes + roomBytes, liveBytes + leastRoomBytes)), liveBytes }
 }
 
 /** Empty unless the request only deletes objects of volumes. The caller's right to that is checked. */
@@ -24,10 +28,14 @@ export async function volumeSpace(
 ): Promise<holdfast.v1.CheckCommitReply.$Properties> {
   const bucket = points.bucket(volumesBucket)
   if (bucket === undefined || operations.some((operation) => operation.delete?.bucket !== volumesBucket)) return {}
-  const shared = operations.map((operation) => {
-    const object = points.object(bucket.number, operation.delete?.key ?? '')
-    return object !== undefined && (points.manifest(object.manifest)?.references ?? 0) > 1
+  const leader = await control.loadedLeader()
+  const keys = operations.map((operation) => operation.delete?.key ?? '')
+  const isShort = [...leader.topology.disks.values()].some((disk) => disk.isShort)
+  const room = isShort ? await leader.undo.space.snapshots.roomFor(keys) : undefined
+  const shared = keys.map((key, at) => {
+    const object = points.object(bucket.number, key)
+    return object !== undefined && (points.manifest(object.manifest)?.references ?? 0) > 1 + (room?.yielding[at] ?? 0)
   })
   const undo = { timeMs: Math.floor(env.clock.wallMs()), undoPeriodMs: points.defaults().undo?.periodMs ?? 0 }
-  return { shared, ...undo, ...(await capacityOf(await control.loadedLeader())) }
+  return { shared, ...undo, ...(await capacityOf(leader, room?.leastRoomBytes ?? 0)) }
 }

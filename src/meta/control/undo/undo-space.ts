@@ -63,12 +63,12 @@ function isTooLarge(freed: Footprint, needs: Needs): boolean {
 }
 
 export class UndoSpace {
+  readonly snapshots: SnapshotSpace
   readonly #context: LeaderContext
   readonly #parts: Parts
   /** By the first disk of each filesystem. */
   readonly #debts = new Map<DiskNumber, UndoDebt>()
   readonly #order: YieldOrder
-  readonly #snapshots: SnapshotSpace
   readonly #turn = new Semaphore(1)
   readonly #worker: Worker
   readonly #alarm: Alarm
@@ -78,7 +78,7 @@ export class UndoSpace {
     this.#context = context
     this.#parts = parts
     this.#order = new YieldOrder(context)
-    this.#snapshots = new SnapshotSpace(context, parts.trash)
+    this.snapshots = new SnapshotSpace(context, parts.trash)
     this.#worker = new Worker(context, 'limit the space of undo', () => this.#pay())
     this.#alarm = new Alarm(context, () => this.#worker.kick())
   }
@@ -164,7 +164,7 @@ export class UndoSpace {
     // A snapshot's data is not free at once, so it helps only a demand that looks ahead.
     if (stage === undefined || demand.aheadMs === 0) return 'none'
     const nextMs = stage === 'scheduled' ? undefined : next?.entry?.removedMs
-    const outcome = await this.#snapshots.release(needs, {
+    const outcome = await this.snapshots.release(needs, {
       ...demand,
       stage,
       beforeMs: nextMs === undefined ? Number.POSITIVE_INFINITY : context.startOf(nextMs),

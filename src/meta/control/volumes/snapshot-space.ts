@@ -10,6 +10,7 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf } from '../space/footprint.ts'
 import type { Needs } from '../undo/needs.ts'
 import { bucketOfSnapshots, dropSnapshot, objectsOf, readInventory } from './inventory.ts'
+import { type WriterRoom, writerRoom } from './writer-room.ts'
 
 export interface SnapshotDemand {
   readonly stage: YieldStage
@@ -27,10 +28,13 @@ type Outcome = 'freed' | 'claimed' | 'none'
 
 /** Scans that free nothing take at most one part in this many of the leader's time. */
 const restFactor = 20
+/** A refused writer cleans within this time. */
+const starvedMs = 30_000
 
 export class SnapshotSpace {
   readonly #context: LeaderContext
   readonly #trash: Trash
+  #starvedUntilMs = Number.NEGATIVE_INFINITY
   #inventory: { readonly value: Inventory; readonly untilMs: number } | undefined
   /** By stage and claim. */
   readonly #fruitless = new Map<
@@ -53,6 +57,7 @@ export class SnapshotSpace {
       ({ changedMs }) => context.startOf(changedMs) < beforeMs,
     )
     const startMs = context.nowMs()
+    if (stage === 'all') this.#starvedUntilMs = startMs + starvedMs
     const known = this.#fruitless.get(`${stage} ${last}`)
     if (known?.count === candidates.length && startMs < known.untilMs) return known.outcome
     const outcome = await this.#dropHelping(bucket, candidates, needs, demand)
@@ -60,6 +65,15 @@ export class SnapshotSpace {
     else
       this.#fruitless.set(`${stage} ${last}`, { outcome, count: candidates.length, untilMs: this.#restUntil(startMs) })
     return outcome
+  }
+
+  /** For the writer of these keys, while the disks are short of space. */
+  async roomFor(keys: readonly string[]): Promise<WriterRoom | undefined> {
+    const context = this.#context
+    const bucket = bucketOfSnapshots(context)
+    if (bucket === undefined) return undefined
+    const inventory = await this.#read(bucket, () => undefined)
+    return writerRoom(context, bucket, inventory, keys, context.nowMs() < this.#starvedUntilMs)
   }
 
   #restUntil(startMs: number): number {

@@ -80,6 +80,29 @@ describe('expiring snapshots on the leader', () => {
     expect(await kept()).to.deep.equal([shared])
   })
 
+  it('yield to a refused writer once another volume is removed (snapshot rule 5)', async () => {
+    const { site, cluster, store, create, remove } = await start(40)
+    for (const name of ['v', 'other']) await create(name, 12)
+    await site.fill()
+    const volume = await cluster.run(store.volumes.open('v'))
+    for (let at = 0; at < 6; at++) await cluster.run(volume.write(at * 2 ** 30 + body.length, body.subarray(0, 40_000)))
+    expect(await cluster.run(codeOf(volume.flush()))).to.equal('NO_SPACE')
+    await remove('other')
+    await cluster.run(volume.flush())
+  })
+
+  it('yield to a writer whose dead data only they keep (snapshot rule 5)', async () => {
+    const { site, cluster, store, create, kept } = await start(40)
+    await create('v', 24)
+    await cluster.run(store.volumes.schedule('v', { everyMs: minuteMs, keepMs: minuteMs }))
+    await cluster.run(store.volumes.takeScheduled('v'))
+    const volume = await cluster.run(store.volumes.open('v'))
+    await site.fill()
+    for (let at = 0; at < 24; at++) await cluster.run(volume.trim(at * 2 ** 30, body.length - 4096))
+    await cluster.run(volume.write(2 ** 20, body).then(() => volume.flush()))
+    expect(await kept()).to.deep.equal([])
+  })
+
   it('count in no quota, and take no new data (snapshot rule 5)', async () => {
     const { cluster, store, create, remove } = await start(100)
     const { storedBytes: bytes, objects } = await create('v', 2)

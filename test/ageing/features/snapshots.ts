@@ -21,7 +21,8 @@ export function snapshots({ cluster, tally, random }: Context): Feature {
 
   async function check({ volumes }: Store): Promise<void> {
     const volume = await volumes.open(name, { mode: 'read-only', takeOver: true })
-    const found = await volume.read(0, size).finally(() => volume.close())
+    const found = await volume.read(0, size)
+    await volume.close()
     if (!Buffer.from(found).equals(content)) throw new Error(`volume ${name} has other bytes than before its removal`)
   }
 
@@ -35,7 +36,8 @@ export function snapshots({ cluster, tally, random }: Context): Feature {
     isWhole = false
     content = contentOf(random.next(), size)
     const volume = await volumes.open(name)
-    await volume.write(0, content).finally(() => volume.close())
+    await volume.write(0, content)
+    await volume.close()
     isWhole = true
   }
 

@@ -58,7 +58,7 @@ cluster level only:
   --faults A,B      inject these faults instead of random ones: ${faultKinds.join(', ')}
   --clients N       number of clients
   --storage KIND    real or model storage nodes
-  --volumes         add two clients of block volumes, on real storage nodes
+  --volumes         add three clients of block volumes, one with sessions, on real storage nodes
   --erasure         convert, lose and rebuild stripes, on real storage nodes; adds the faults ${stripeFaultKinds.join(', ')}
   --partitions      run silent machines and partial cuts one at a time, and bound stalls and leader changes
   --growth          grow from one disk to three machines under load; even seeds have faults

@@ -17,6 +17,15 @@ describe('sim: volumes', () => {
     expect(recoveries).to.be.at.least(2)
   })
 
+  it('keeps every answered write of a session through resumes, migrations, replacements and restores', async () => {
+    const missing = new Set(['replays', 'replacements', 'migrations', 'restores'])
+    for (let seed = 11; seed <= 20 && missing.size > 0; seed++) {
+      const { sessions = {} } = await simulate({ ...options, seed })
+      for (const [kind, count] of Object.entries(sessions)) if (count !== 0) missing.delete(kind)
+    }
+    expect([...missing]).to.deep.equal([])
+  })
+
   it('keeps every flushed write and trim on full disks, and every accepted one in a planned restart', async () => {
     await simulate({ ...options, seed: 3, faults: ['fill-storage'] })
   })

@@ -7,7 +7,14 @@ const attachments: Finder = { by: 'test', file: 'test/sdk/volumes/attachments.te
 const space: Finder = { by: 'test', file: 'test/sdk/volumes/space.test.js' }
 const reading: Finder = { by: 'test', file: 'test/sdk/volumes/reads.test.js' }
 const core: Finder = { by: 'test', file: 'test/core/volume/volume.test.js' }
+const spool: Finder = { by: 'test', file: 'test/sdk/volumes/sessions/spool.test.js' }
+const sessions: Finder = { by: 'test', file: 'test/sdk/volumes/sessions/sessions.test.js' }
+const gateways: Finder = { by: 'test', file: 'test/main/nbd/sessions.test.js' }
 
+const session = 'sdk/volumes/sessions/session.js'
+const keeper = 'sdk/volumes/sessions/keeper.js'
+const roles = 'sdk/volumes/sessions/roles.js'
+const silence = 'sdk/volumes/sessions/silence.js'
 const writes = 'sdk/volumes/engine/writes.js'
 const merges = 'sdk/volumes/engine/merges.js'
 const reads = 'sdk/volumes/engine/reads.js'
@@ -108,5 +115,40 @@ export const volumes: readonly Mutant[] = [
   mutant('volume rule 15: a page is not verified', 'core/volume/page-check.js', reading, [
     'equalBytes(found, sums)',
     'true',
+  ]),
+  mutant('session rule 1: an old export reaches the next session', 'gateway/nbd/sessions.js', gateways, [
+    ' || exportNameOf(kept.session) !== name',
+    '',
+  ]),
+  mutant('session rule 2: the spool is switched off', keeper, gateways, [
+    'spool.append(start, end - start, bytes)',
+    'undefined',
+  ]),
+  mutant('session rule 2: a write that missed the spool is answered', session, spool, [
+    'spool.misses !== misses',
+    'false',
+  ]),
+  mutant('session rule 3: a spool from an earlier boot is replayed', 'sdk/volumes/sessions/spool.js', spool, [
+    'state?.bootId !== folder.bootId',
+    'state === undefined',
+  ]),
+  mutant('session rule 3: a session goes on after a restore', roles, sessions, [
+    'records.fence.commits < state.commits',
+    'false',
+  ]),
+  mutant('session rule 4: a dead session is not recorded', session, sessions, ['this.#spool.markDead(death);', '']),
+  mutant('session rule 5: a session is silent while it loads', attach, sessions, ['isSession && writer', 'false']),
+  mutant('session rule 6: an outage counts as silence', silence, sessions, ['tookMs > pollMs + answerMsMax', 'false']),
+  mutant('session rule 6: refused commits count as silence', silence, sessions, [
+    'silentMs - probedMs >= probeMs',
+    'false',
+  ]),
+  mutant('session rule 7: a dead session is forgotten at a restart', 'gateway/nbd/attachments.js', gateways, [
+    'this.#dead.set(name, shared);',
+    '',
+  ]),
+  mutant('session rule 8: a session that writes still counts as clean', session, sessions, [
+    'volume.fence?.attachment?.session?.isClean',
+    'false',
   ]),
 ]

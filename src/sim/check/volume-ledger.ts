@@ -66,6 +66,11 @@ export class VolumeLedger {
     this.#flushed = Math.max(this.#flushed, write)
   }
 
+  /** After a restore, only the writes up to `write` are due. */
+  rewind(write: number): void {
+    this.#flushed = write
+  }
+
   /** Throws unless each sector of `bytes` is as it was after write `since` or a later one. */
   check(what: string, offset: number, bytes: Uint8Array, since: number): void {
     const end = offset + bytes.length

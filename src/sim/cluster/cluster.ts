@@ -33,6 +33,7 @@ import { describeSwarm, drawSwarm, type Swarm } from './swarm.ts'
 import { UploadClient } from '../clients/upload-client.ts'
 import { Values } from '../clients/values.ts'
 import { VersionClient } from '../clients/version-client.ts'
+import { SessionClient, SessionMachines } from '../clients/session-client.ts'
 import { VolumeClient } from '../clients/volume-client.ts'
 import { VolumeLedger } from '../check/volume-ledger.ts'
 import type { SimWorker, WorkloadOptions } from '../clients/workload.ts'
@@ -68,6 +69,7 @@ class Simulation extends SimRun implements SimContext {
   readonly #operator: Operator
   readonly #keys: readonly string[]
   readonly #volumes: readonly VolumeLedger[]
+  readonly #machines = new SessionMachines()
   readonly #erasure: ErasureScenario | undefined
   readonly #space: SpaceScenario | undefined
   #idleEventsPerSecond: number | undefined
@@ -100,7 +102,7 @@ class Simulation extends SimRun implements SimContext {
       ),
       // It needs cluster version 3, which only runs with version clients have.
       ...(swarm.versionClients > 0 ? [new ClientHost(this, 'u1', (env, host) => this.#uploadClient(env, host))] : []),
-      ...this.#volumes.map((one) => new ClientHost(this, one.name, (env, host) => this.#volumeClient(one, env, host))),
+      ...this.#volumes.map((one) => new ClientHost(this, one.name, (env, host) => this.#volumeUser(one, env, host))),
     ]
     this.#nemesis = new Nemesis({
       world: this.world,
@@ -250,6 +252,17 @@ class Simulation extends SimRun implements SimContext {
     })
   }
 
+  #volumeUser(ledger: VolumeLedger, env: Env, host: SimProcess): VolumeClient | SessionClient {
+    if (ledger !== this.#volumes[0]) return this.#volumeClient(ledger, env, host)
+    return new SessionClient({
+      ...this.#workload(host),
+      env,
+      meta: this.#metaAddresses,
+      ledger,
+      machines: this.#machines,
+    })
+  }
+
   #volumeClient(ledger: VolumeLedger, env: Env, host: SimProcess): VolumeClient {
     return new VolumeClient({ ...this.#workload(host), env, meta: this.#metaAddresses, ledger })
   }
@@ -363,6 +376,7 @@ class Simulation extends SimRun implements SimContext {
       applied: this.invariants.highestApplied,
       plan: this.#plan,
       volumeRecoveries: this.#volumes.reduce((sum, { recoveries }) => sum + recoveries, 0),
+      sessions: this.#machines.counts,
       pulls: this.#pulls,
       erasure: this.#erasure?.watch.counts,
       space: this.#space?.claims.counts,

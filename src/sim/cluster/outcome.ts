@@ -1,5 +1,6 @@
 /** The options of a simulated run, and its result or failure. */
 
+import type { SessionCounts } from '../clients/session-client.ts'
 import type { ErasureCounts } from '../erasure/counts.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import type { SiteCounts } from '../sites/counts.ts'
@@ -60,6 +61,7 @@ export interface SimResult {
   readonly plan: string
   /** How often a volume was checked after its writer had ended with unflushed writes. */
   readonly volumeRecoveries: number
+  readonly sessions?: SessionCounts
   /** The pulls that clients have asked for in a run with relays. */
   readonly pulls?: number | undefined
   /** What a run with erasure coding has exercised. */

@@ -37,7 +37,7 @@ export interface Swarm {
   readonly sdkClients: readonly boolean[]
   /** Further clients, which use a bucket with versioning and object lock. */
   readonly versionClients: number
-  /** Further clients, each with a block volume of its own. */
+  /** Further clients, each with a block volume of its own. The first keeps a session. */
   readonly volumeClients: number
   readonly erasure?: ErasurePlan
   readonly space?: SpacePlan
@@ -106,7 +106,7 @@ function drawReplicated(random: Seeded, overrides: SwarmOverrides): Swarm {
       { length: overrides.clients ?? (hasVolumes ? 1 : clients) },
       () => (shape.chance(sdkShare) || relays) && storage === 'real',
     ),
-    volumeClients: hasVolumes ? 2 : 0,
+    volumeClients: hasVolumes ? 3 : 0,
     versionClients: !hasVolumes && storage === 'real' && random.fork('versions').chance(0.5) ? 2 : 0,
     net: {
       delayMinMs: net.between(0.1, 5),

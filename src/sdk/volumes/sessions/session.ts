@@ -19,7 +19,7 @@ import type { OpenVolume } from '../open-volume.ts'
 import { retryOutages } from '../outages.ts'
 import { Gate } from './gate.ts'
 import { Keeper } from './keeper.ts'
-import { without } from './roles.ts'
+import { roleOf, without } from './roles.ts'
 import type { Death, SessionIdentity, Spool } from './spool.ts'
 
 /** The session flushes by itself after this share of the spool's limit, so that writers seldom wait. */
@@ -195,14 +195,23 @@ export class VolumeSession implements Volume {
       if (this.failure === undefined) this.#keeper.start()
       throw error
     }
+    if (this.#death !== undefined) throw this.#gate.failure
     this.#gate.fail(new StoreError('CONDITION_FAILED', `volume ${this.name} was detached: attach it again`))
     this.forget()
   }
 
   async #leave(signal: AbortSignal): Promise<void> {
     const env = this.#env
+    let isSent = false
     const leave = (): Promise<unknown> =>
-      changeHead(env, this.name, signal, ({ head }) => without(head, this.identity.id, this.isDirty, randomToken(env)))
+      changeHead(env, this.name, signal, (now) => {
+        // A session that has not noticed its replacement yet must not end as if all were well.
+        const role = isSent ? 'holder' : roleOf(now, this.#spool)
+        if (typeof role !== 'string') this.#die(role)
+        const change = without(now.head, this.identity.id, this.isDirty, randomToken(env))
+        isSent ||= change !== undefined
+        return change
+      })
     await retryOutages(env, this.name)(leave, signal).catch((error: unknown) => {
       if (!hasCode(error, 'NOT_FOUND')) throw error
     })

@@ -67,6 +67,14 @@ describe('volumes: the end of a session', () => {
       expect(await codeOf(b.restart().flush())).to.equal('FENCED')
     }))
 
+  it('is no clean detach for a session that has not noticed its replacement (session rule 4)', () =>
+    simulate(async (rig) => {
+      const { a, b, session } = await started(rig)
+      await (await b.begin({ replaces: 'any' })).detach()
+      expect(await codeOf(session.detach())).to.equal('FENCED')
+      expect(a.restart().state).to.equal('dead')
+    }))
+
   it('comes when the volume is removed and created again (session rule 3)', () =>
     simulate(async (rig) => {
       const { a, b, session } = await started(rig)

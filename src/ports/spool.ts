@@ -28,4 +28,5 @@ export interface SpoolFile {
 export interface SpoolFolders {
   names(): string[]
   folder(volume: string): SpoolFolder
+  removeIfEmpty(): Promise<void>
 }

@@ -13,6 +13,7 @@ import {
   unlinkSync,
   writevSync,
 } from 'node:fs'
+import { rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { StoreError } from '../../model/errors.ts'
 import type { SpoolFolder, SpoolFolders } from '../../ports/spool.ts'
@@ -85,9 +86,10 @@ export function openSpoolFolders(root: string): SpoolFolders {
   }
   return {
     names: () =>
-      readdirSync(root, { withFileTypes: true })
+      (unlessMissing(() => readdirSync(root, { withFileTypes: true })) ?? [])
         .filter((entry) => entry.isDirectory())
         .map(({ name }) => name),
+    removeIfEmpty: () => rmdir(root).catch(() => undefined),
     folder: (volume) => folderAt(root, join(root, volume), bootId),
   }
 }

@@ -1,12 +1,14 @@
-/** QEMU's tools use volumes while `holdfast nbd` is stopped and started again. */
+/** QEMU's tools use volumes while `holdfast nbd` is stopped or killed, and started again. */
 
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import type { Store } from '../../../src/main/index.ts'
+import { gatewaySessions, sessionPaths } from '../../../src/main/nbd/sessions/control.ts'
 import { TestCluster } from '../../support/cluster.ts'
 import { content } from '../../support/content.ts'
 import {
+  attempt,
   crash,
   NbdGateways,
   type NbdProcess,
@@ -14,7 +16,7 @@ import {
   systemPath,
   systemPrograms,
 } from '../../support/nbd-programs/gateways.ts'
-import { freePort, type Running, spawnProgram, until } from '../../support/processes.ts'
+import { freePort, type Running, spawnCli, spawnProgram, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 
 const MiB = 2 ** 20
@@ -34,7 +36,7 @@ const commands = Array.from({ length: rounds }, (_, round) => {
   ]
 }).flat()
 
-requires(systemPrograms('qemu-io', 'qemu-img', 'stdbuf')).describe('a planned restart of the NBD gateway', () => {
+requires(systemPrograms('qemu-io', 'qemu-img', 'stdbuf')).describe('a restart of the NBD gateway', () => {
   let cluster: TestCluster
   let store: Store
   let gateways: NbdGateways
@@ -89,6 +91,35 @@ requires(systemPrograms('qemu-io', 'qemu-img', 'stdbuf')).describe('a planned re
     }
     await start()
     await expectSuccess()
+  }).timeout(180_000)
+
+  it('is only a pause after kill -9, also for a client that never flushes (session rule 7)', async () => {
+    await store.volumes.create('killed', { size: 4 * MiB })
+    const repeated = Array.from({ length: 8 }, () => ['write -z 0 4M', ...commands]).flat()
+    startClient('qemu-io', '-t', 'unsafe', '--image-opts', image('killed'), ...repeated.flatMap((one) => ['-c', one]))
+    const roundsDone = (): number => clients[0]?.output().match(/^read /gm)?.length ?? 0
+    for (let kills = 1; kills <= 6; kills++) {
+      const gateway = await start(...(kills % 2 === 0 ? ['--take-over'] : []))
+      await until('the client makes progress', () => roundsDone() >= kills * rounds, 60_000)
+      await crash(gateway)
+    }
+    const last = await start()
+    await expectSuccess()
+    await stop(last, 'SIGTERM')
+  }).timeout(180_000)
+
+  it('gives QEMU an error instead of a wait if its session has ended (session rule 4)', async () => {
+    await store.volumes.create('ended', { size: 4 * MiB })
+    const dir = join(cluster.directory, 'sessions')
+    const control = gatewaySessions(dir)
+    const gateway = spawnCli(['nbd', '--sessions', dir, '--meta', cluster.meta.join(',')])
+    clients.push(gateway)
+    await until('the gateway is ready', () => gateway.output().includes('is ready'))
+    const { exportName } = await control.begin('ended')
+    await control.end('ended')
+    const options = `driver=nbd,path=${sessionPaths(dir).nbdSocket},export=${exportName},reconnect-delay=120,open-timeout=120`
+    const { output } = await attempt('qemu-io', '--image-opts', options, '-c', 'write 0 4k')
+    expect(output).to.contain('write failed: Input/output error')
   }).timeout(180_000)
 
   it('is only a pause for a copy that is just connecting', async () => {

@@ -1,5 +1,6 @@
 /** Where a plain `holdfast nbd` keeps its spools. The place depends only on the address, to which its clients reconnect. */
 
+import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { openSpoolFolders } from '../../../drivers/fs/spool-folders.ts'
 import type { Log } from '../../../ports/log.ts'
@@ -15,7 +16,9 @@ export function plainSpools(address: NbdAddress, log: Log): SpoolFolders | undef
     // Unlike /run, every user can write there, and it is the same for a service and for a shell.
     const user = join('/dev/shm', `holdfast-nbd-${process.getuid?.()}`)
     openSpoolFolders(user)
-    return openSpoolFolders(join(user, encodeURIComponent(`${address.host}-${address.port}`)))
+    // Two network namespaces may have the same address.
+    const network = statSync('/proc/self/ns/net').ino
+    return openSpoolFolders(join(user, encodeURIComponent(`${network}-${address.host}-${address.port}`)))
   } catch (error) {
     log.warn('nbd gateway has no spool, so a crash loses unflushed writes', { reason: (error as Error).message })
     return undefined

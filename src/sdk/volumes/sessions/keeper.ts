@@ -7,6 +7,7 @@
 
 import { Backoff } from '../../../base/backoff.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { type Task, taskOf } from '../../../ports/tasks.ts'
 import { Scope, sleep, throwIfAborted, withSignal } from '../../call/scope.ts'
 import { attachAs, load } from '../attach.ts'
 import type { EngineEnv } from '../engine/state.ts'
@@ -66,8 +67,10 @@ export class Keeper {
   }
 
   start(): void {
-    this.#scope = new Scope(this.#parts.env.clock, {}, `volume ${this.#parts.name}`)
-    this.#loop = this.#run(this.#scope.signal).catch(() => undefined)
+    const { env, name } = this.#parts
+    const task = taskOf(env, 'keep the session of a volume', { instance: name })
+    this.#scope = new Scope(env.clock, {}, `volume ${name}`)
+    this.#loop = this.#run(task, this.#scope.signal).catch(() => task.close())
   }
 
   /** The volume stays open. */
@@ -78,17 +81,19 @@ export class Keeper {
     return this.#loop
   }
 
-  async #run(signal: AbortSignal): Promise<void> {
+  async #run(task: Task, signal: AbortSignal): Promise<void> {
     const { env, name, gate } = this.#parts
     let backoff: Backoff | undefined
     for (;;) {
       try {
         await (this.volume === undefined ? this.#seek(signal) : this.#hold(this.volume, signal))
+        task.succeeded()
         this.trouble = undefined
         backoff = undefined
       } catch (error) {
         throwIfAborted(signal)
         const failure = asStoreError(error, `resume volume ${name}`)
+        task.failed(failure)
         this.trouble = failure
         // Waiting cannot help these calls. A repair can help later ones.
         if (failure.code === 'CORRUPT' || failure.code === 'DATA_LOST') gate.refuseWaiting(failure)

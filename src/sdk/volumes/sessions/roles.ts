@@ -1,4 +1,4 @@
-/** The changes of a head by which a session gets, shares and leaves a volume. They are pure. */
+/** The changes of a head by which a session gets, shares and leaves a volume. */
 
 import type { Attachment, Head, SessionName } from '../../../core/volume/records.ts'
 import { quote } from '../../../model/names.ts'
@@ -8,14 +8,15 @@ import type { Death, Spool } from './spool.ts'
 export type Role = 'holder' | 'standby'
 
 /** What the records say of a session, or why it cannot go on. */
-export function roleOf(records: VolumeRecords | undefined, { state, isEmpty }: Spool): Role | Death {
+export function roleOf(records: VolumeRecords | undefined, { state, isEmpty, isTaken }: Spool): Role | Death {
+  if (isTaken) return { reason: 'was taken over by another process on this machine', hasLoss: !isEmpty }
   if (records?.head.id !== state.volumeId || records.head.state !== 'ready') {
     return { reason: 'was deleted', hasLoss: !isEmpty }
   }
   const { attachment, readOnly } = records.head
   if (readOnly) return 'holder'
   const restored = { reason: 'was restored to an earlier state', hasLoss: true }
-  if (records.fence.commits < state.commits) return restored
+  if (records.fence.commits < state.commits || records.head.size < state.size) return restored
   if (attachment?.session?.id === state.id) return 'holder'
   // A session empties its spool before it hands the volume over.
   if (attachment?.standby?.id === state.id) return isEmpty ? 'standby' : restored

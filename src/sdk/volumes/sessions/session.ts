@@ -208,6 +208,7 @@ export class VolumeSession implements Volume {
         // A session that has not noticed its replacement yet must not end as if all were well.
         const role = isSent ? 'holder' : roleOf(now, this.#spool)
         if (typeof role !== 'string') this.#die(role)
+        if (this.#spool.isTaken) return undefined
         const change = without(now.head, this.identity.id, this.isDirty, randomToken(env))
         isSent ||= change !== undefined
         return change

@@ -34,6 +34,8 @@ export interface Death {
 interface SessionState extends SessionIdentity {
   readonly format: number
   readonly bootId: string
+  /** Counts the processes that have had the folder. */
+  readonly owner: number
   /** A volume with this many commits has every answered write that is not in the files. */
   readonly commits: number
   readonly first: number
@@ -56,7 +58,7 @@ export interface SpoolLimits {
 function parseState(bytes: Uint8Array | undefined): SessionState | undefined {
   try {
     const state = JSON.parse(new TextDecoder().decode(bytes)) as SessionState
-    const hasCounts = [state.size, state.commits, state.first, state.next].every(Number.isSafeInteger)
+    const hasCounts = [state.size, state.owner, state.commits, state.first, state.next].every(Number.isSafeInteger)
     return state.format === spoolFormat && hasCounts ? state : undefined
   } catch {
     return undefined
@@ -92,7 +94,7 @@ export class Spool {
   }
 
   static create(folder: SpoolFolder, limits: SpoolLimits, identity: SessionIdentity, commits: number): Spool {
-    const start = { format: spoolFormat, bootId: folder.bootId, commits, first: 0, next: 0, death: null }
+    const start = { format: spoolFormat, bootId: folder.bootId, owner: 1, commits, first: 0, next: 0, death: null }
     const spool = new Spool(folder, limits, { ...identity, ...start })
     folder.removeAll()
     spool.#save({})
@@ -104,6 +106,7 @@ export class Spool {
     const state = parseState(folder.read(stateName))
     if (state?.bootId !== folder.bootId) return void folder.removeAll()
     const spool = new Spool(folder, limits, state)
+    spool.#save({ owner: state.owner + 1 })
     for (const name of folder.list()) {
       if (Number(name) < state.first || Number(name) >= state.next) folder.remove(name)
     }
@@ -112,6 +115,12 @@ export class Spool {
 
   get state(): SessionIdentity & Pick<SessionState, 'commits' | 'death'> {
     return this.#state
+  }
+
+  /** True if a later process has the folder, as after somebody removed this one's socket. This one then leaves it alone. */
+  get isTaken(): boolean {
+    const stored = parseState(this.#folder.read(stateName))
+    return stored !== undefined && (stored.id !== this.#state.id || stored.owner !== this.#state.owner)
   }
 
   get isEmpty(): boolean {
@@ -215,6 +224,7 @@ export class Spool {
 
   remove(): void {
     this.close()
+    if (this.isTaken) return
     // Without its state, the rest of the folder is ignored.
     this.#folder.remove(stateName)
     this.#folder.removeAll()
@@ -226,7 +236,7 @@ export class Spool {
     if (this.#isClosed || this.#torn >= first || this.#bytes + recordBytes > bytes) return undefined
     if (this.#file !== undefined && (this.#sizes.get(next - 1) ?? 0) + recordBytes <= fileBytes) return this.#file
     this.#closeFile()
-    if (!this.#folder.hasRoom(Math.max(fileBytes, recordBytes))) return undefined
+    if (this.isTaken || !this.#folder.hasRoom(Math.max(fileBytes, recordBytes))) return undefined
     const file = this.#folder.create(String(next))
     try {
       this.#save({ next: next + 1 })
@@ -258,6 +268,7 @@ export class Spool {
   }
 
   #save(change: Partial<SessionState>): void {
+    if (this.isTaken) throw new StoreError('FENCED', 'another process has taken the spool')
     const state = { ...this.#state, ...change }
     const bytes = new Uint8Array(stateBytes).fill(0x20)
     new TextEncoder().encodeInto(JSON.stringify(state), bytes)

@@ -123,6 +123,19 @@ describe('volumes: the spool of a session', () => {
       expect(a.folder.list()).to.deep.equal([])
     }))
 
+  it('belongs to the later of two processes', () =>
+    simulate(async (rig) => {
+      const { a, session: earlier } = await started(rig)
+      await earlier.write(0, filled(10, 1))
+      const later = resumeSession(rig.client().volumes, 'v', a.folder, { client: 'a' })
+      await later?.write(0, filled(10, 2))
+      expect((await earlier.failed).message).to.contain('another process')
+      await earlier.leave()
+      earlier.forget()
+      await later?.close()
+      expect(await runsIn(a.restart())).to.deep.equal(['0+10=2'])
+    }))
+
   it('waits out an outage at its start (session rule 6)', () =>
     simulate(async (rig) => {
       const { a, session } = await started(rig)

@@ -20,7 +20,7 @@ describe('sim: volumes', () => {
   it('keeps every answered write of a session through resumes, migrations, replacements and restores', async () => {
     const missing = new Set(['replays', 'replacements', 'migrations', 'restores'])
     for (let seed = 11; seed <= 20 && missing.size > 0; seed++) {
-      const { sessions = {} } = await simulate({ ...options, seed })
+      const { sessions = {} } = await simulate({ ...options, seed, chaosMs: 8000, faults: ['crash-client'] })
       for (const [kind, count] of Object.entries(sessions)) if (count !== 0) missing.delete(kind)
     }
     expect([...missing]).to.deep.equal([])

@@ -11,6 +11,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'src/drivers/fs/aligned-memory.ts': '/proc',
   'src/drivers/fs/disk-reader.ts': 'the disk of an offline tool',
   'src/drivers/fs/faulty-extents.ts': "a drill's file",
+  'src/drivers/fs/spool-folders.ts': "/run, /dev/shm, or the directory of an NBD gateway's socket",
   'src/drivers/fs/thread-pool.ts': '/proc',
   'src/drivers/leveldb/kv.ts': 'the meta directory, or a disk on its index thread',
   'src/drivers/leveldb/plain-store.ts': 'the meta directory, or a disk on its index thread',

@@ -16,7 +16,7 @@ import {
 import { rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { StoreError } from '../../model/errors.ts'
-import type { SpoolFolder, SpoolFolders } from '../../ports/spool.ts'
+import type { SpoolFolder, SpoolFolders } from '../../ports/files.ts'
 
 /** systemd and logins fail when /run is full, so a spool leaves a quarter of it, and at most this. */
 const reserveBytesMax = 256 * 1024 * 1024

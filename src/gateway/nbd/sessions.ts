@@ -12,11 +12,11 @@ import type {
   EndSessionOptions,
   SessionControl,
   SessionInfo,
-} from '../../model/volume-sessions.ts'
+} from '../../model/gateways/volume-sessions.ts'
 import { checkVolumeName, volumeLimits } from '../../model/volumes.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Sample } from '../../ports/metrics.ts'
-import type { SpoolFolders } from '../../ports/spool.ts'
+import type { SpoolFolders } from '../../ports/files.ts'
 import type { Volumes } from '../../sdk/api/volume-types.ts'
 import { beginSession, resumeSession } from '../../sdk/volumes/sessions/begin.ts'
 import type { VolumeSession } from '../../sdk/volumes/sessions/session.ts'

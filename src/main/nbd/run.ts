@@ -155,7 +155,8 @@ async function serveVolumes(serving: Serving, untilReachable: () => Promise<void
   const lost = await listenWhile(serving, { ...settings, spools }, async ({ uri }) => {
     await untilReachable()
     await serving.serve(uri)
-  }).finally(() => folders?.removeIfEmpty())
+  })
+  await folders?.removeIfEmpty()
   if (lost.length === 0) return
   const failed = `writes to ${lost.join(', ')} could not be flushed`
   if (folders?.names().some((name) => lost.includes(name)))

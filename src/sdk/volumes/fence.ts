@@ -141,7 +141,8 @@ export class Fence {
 
   async #send(commit: FencedCommit, send: (record: RecordChange) => Promise<number>): Promise<void> {
     const obstacle = this.#obstacle()
-    const next = { ...after(this.#record, commit), ...(obstacle && { obstacle }) }
+    const counted = after(this.#record, commit)
+    const next = { ...counted, ...(obstacle && { obstacle }) }
     for (let isDone = false; !isDone; ) {
       throwIfAborted(this.#scope.signal)
       if ((commit.deletes?.length ?? 0) > 0) this.checkNotHeld()

@@ -132,7 +132,11 @@ export class OpenVolume implements Volume {
         return attachment && { attachment }
       })
     // The confirmation fails the volume if it was taken over or deleted.
-    await retry(attempt, state.signal).finally(() => writer?.fence.confirm())
+    try {
+      await retry(attempt, state.signal)
+    } finally {
+      await writer?.fence.confirm()
+    }
   }
 
   /** Releases the memory, as the end of the process would. Nothing is flushed or detached. */

@@ -30,6 +30,8 @@ export class SessionMachines {
   phase: 'beginning' | 'using' | 'restoring' | 'restored' = 'beginning'
   backup: (VolumeBackup & { readonly flushed: number }) | undefined
 
+  interruptions = 0
+
   move(): void {
     ;[this.own, this.other] = [this.other, this.own]
   }
@@ -39,6 +41,8 @@ export interface SessionClientOptions extends StoreWorkerOptions {
   readonly ledger: VolumeLedger
   readonly machines: SessionMachines
 }
+
+const interruptions = ['backup', 'restore', 'migration', 'replacement', 'resume'] as const
 
 /** No simulated fault justifies these. */
 const fatalCodes: readonly string[] = ['CORRUPT', 'NOT_FOUND', 'INVALID_ARGUMENT', 'FENCED']
@@ -107,7 +111,7 @@ export class SessionClient extends StoreWorker<SessionClientOptions> {
     const { ledger, machines, random } = this.options
     if (machines.phase === 'restoring' || machines.phase === 'restored') await this.#restore()
     const isNew = machines.phase === 'beginning'
-    const replaces = this.#open.size === 0 && random.chance(0.2) ? 'silent' : 'any'
+    const replaces = this.#open.size === 0 && random.chance(0.1) ? 'silent' : 'any'
     const session = isNew ? await this.#begin(machines.own, { replaces }) : this.#resume(machines.own)
     if (session === undefined) throw new Error(`the session of ${ledger.name} has left its folder`)
     const bytes = await this.#call('read all', () => session.read(0, volumeBytes))
@@ -115,11 +119,20 @@ export class SessionClient extends StoreWorker<SessionClientOptions> {
     await this.#call('flush', () => session.flush())
     ledger.recover(bytes)
     const other = this.#resume(machines.other)
-    if (other !== undefined) await (isNew ? this.#checkDead(other) : this.#call('detach', () => other.detach()))
+    if (other !== undefined) await (isNew ? this.#checkDead(other) : this.#detach(other))
     await other?.close()
     this.#open.delete(machines.other)
     machines.phase = 'using'
     return session
+  }
+
+  async #detach(other: VolumeSession): Promise<void> {
+    const result = await this.attempt('detach', () => other.detach())
+    if (!isStoreError(result)) return
+    if (result.code !== 'FENCED') throw new Interrupted()
+    // An interrupted detach may have taken effect.
+    if (other.isDirty) throw new Error(`session of ${this.options.ledger.name}, ${this.trouble}`)
+    other.forget()
   }
 
   async #checkDead(old: VolumeSession): Promise<void> {
@@ -175,11 +188,11 @@ export class SessionClient extends StoreWorker<SessionClientOptions> {
     return true
   }
 
-  /** Without any of these, the next start is a resume. */
   async #interrupt(): Promise<void> {
     const { ledger, machines, random } = this.options
-    const dice = random.unit()
-    if (dice < 0.25) {
+    // They take turns, so that a short run has each.
+    const kind = interruptions[machines.interruptions++ % interruptions.length]
+    if (kind === 'migration') {
       const target = await this.#begin(machines.other, { replaces: 'any', incoming: true })
       if (random.chance(0.7)) {
         ledger.check('the target', 0, await this.#call('read', () => target.read(0, volumeBytes)), ledger.accepted)
@@ -187,11 +200,11 @@ export class SessionClient extends StoreWorker<SessionClientOptions> {
       // Otherwise the migration is cancelled.
       if (random.chance(0.7)) machines.move()
       machines.counts.migrations++
-    } else if (dice < 0.45) {
+    } else if (kind === 'replacement') {
       machines.move()
       machines.phase = 'beginning'
-    } else if (dice < 0.75 && machines.backup !== undefined) machines.phase = 'restoring'
-    else if (dice < 0.75) {
+    } else if (kind === 'restore' && machines.backup !== undefined) machines.phase = 'restoring'
+    else if (kind === 'backup') {
       await this.#closeAll()
       const { flushed } = ledger
       const backup = await this.attempt('back up', () =>

@@ -2,7 +2,7 @@
 
 import { concatBytes } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { SpoolFile, SpoolFolder } from '../../ports/spool.ts'
+import type { SpoolFile, SpoolFolder } from '../../ports/files.ts'
 
 export class SimSpoolFolder implements SpoolFolder {
   bootId = 'first'

@@ -3,7 +3,7 @@
 import { chownSync } from 'node:fs'
 import { StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
-import type { SessionInfo } from '../../../model/volume-sessions.ts'
+import type { SessionInfo } from '../../../model/gateways/volume-sessions.ts'
 import { runProgram } from '../../server/systemd/system.ts'
 import { sessionPaths } from '../sessions/control.ts'
 import { callGateway, isAtBoot, prepareGateway, sessionsDir, setAtBoot, startGateway } from './gateway.ts'

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readFileSync, readlinkSync, renameSync, rmSync, 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { writePrivate } from '../../../config/private-file.ts'
 import { StoreError } from '../../../model/errors.ts'
-import type { SessionInfo } from '../../../model/volume-sessions.ts'
+import type { SessionInfo } from '../../../model/gateways/volume-sessions.ts'
 import { runProgram } from '../../server/systemd/system.ts'
 import { addLink, capDirtyPages, isConnected, nbdDevices, orElse, removeLink, userOf } from './kernel.ts'
 

@@ -3,7 +3,7 @@
 import { connect, type Socket } from 'node:net'
 import { join, resolve } from 'node:path'
 import { asStoreError, type ErrorCode, type ErrorDetails, StoreError } from '../../../model/errors.ts'
-import type { SessionControl } from '../../../model/volume-sessions.ts'
+import type { SessionControl } from '../../../model/gateways/volume-sessions.ts'
 
 const lineCharsMax = 4 * 1024 * 1024
 

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { openSpoolFolders } from '../../../drivers/fs/spool-folders.ts'
 import type { Log } from '../../../ports/log.ts'
-import type { SpoolFolders } from '../../../ports/spool.ts'
+import type { SpoolFolders } from '../../../ports/files.ts'
 import type { NbdAddress } from '../listen.ts'
 
 /** Undefined if the gateway must work without spools. */

@@ -2,8 +2,8 @@
 
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { checkVolumeName } from '../../../model/volumes.ts'
-import { sessionsVersion } from '../../../model/volume-sessions.ts'
-import type { SpoolFolder } from '../../../ports/spool.ts'
+import { sessionsVersion } from '../../../model/gateways/volume-sessions.ts'
+import type { SpoolFolder } from '../../../ports/files.ts'
 import type { Volumes } from '../../api/volume-types.ts'
 import { within } from '../../call/scope.ts'
 import { attachAs, attachedError, load, watchWriter } from '../attach.ts'

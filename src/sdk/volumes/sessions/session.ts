@@ -8,7 +8,7 @@
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import { Mutex } from '../../../base/async/mutex.ts'
 import { StoreError } from '../../../model/errors.ts'
-import type { SessionInfo } from '../../../model/volume-sessions.ts'
+import type { SessionInfo } from '../../../model/gateways/volume-sessions.ts'
 import type { AttachMode } from '../../../model/volumes.ts'
 import type { CallLimits } from '../../api/call-limits.ts'
 import type { Volume, VolumeExtent } from '../../api/volume-types.ts'
@@ -195,7 +195,7 @@ export class VolumeSession implements Volume {
       if (this.failure === undefined) this.#keeper.start()
       throw error
     }
-    if (this.#death !== undefined) throw this.#gate.failure
+    if (this.#death !== undefined) throw await this.failed
     this.#gate.fail(new StoreError('CONDITION_FAILED', `volume ${this.name} was detached: attach it again`))
     this.forget()
   }
@@ -252,7 +252,8 @@ export class VolumeSession implements Volume {
     this.#death = death
     const error = new StoreError('FENCED', `volume ${this.name} ${death.reason}: this client can no longer use it`)
     this.#gate.fail(error)
-    void this.#keeper.stop()
+    // The keeper may be the caller, so nothing waits for its end.
+    this.#keeper.stop().catch(() => undefined)
     this.#keeper.volume?.abandon()
     try {
       this.#spool.markDead(death)

@@ -1,6 +1,6 @@
 /** Finds out whether a session is gone, without a wall clock. Only time in which the cluster works counts. */
 
-import { sessionSilenceMs } from '../../../model/volume-sessions.ts'
+import { sessionSilenceMs } from '../../../model/gateways/volume-sessions.ts'
 import { sleep } from '../../call/scope.ts'
 import { changeHead, readRecords, type VolumeRecords } from '../heads.ts'
 import type { VolumeEnv } from '../object-port.ts'

@@ -6,7 +6,7 @@
  */
 
 import { isStoreError, StoreError } from '../../../model/errors.ts'
-import type { SpoolFile, SpoolFolder } from '../../../ports/spool.ts'
+import type { SpoolFile, SpoolFolder } from '../../../ports/files.ts'
 
 const stateName = 'state'
 /** The state always has this size, so that a full filesystem cannot refuse a change of it. */
@@ -104,7 +104,10 @@ export class Spool {
   /** Removes a folder from an earlier boot or without a state, because its files prove nothing. */
   static find(folder: SpoolFolder, limits: SpoolLimits): Spool | undefined {
     const state = parseState(folder.read(stateName))
-    if (state?.bootId !== folder.bootId) return void folder.removeAll()
+    if (state?.bootId !== folder.bootId) {
+      folder.removeAll()
+      return undefined
+    }
     const spool = new Spool(folder, limits, state)
     spool.#save({ owner: state.owner + 1 })
     for (const name of folder.list()) {

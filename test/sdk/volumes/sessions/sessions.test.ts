@@ -9,8 +9,7 @@ describe('volumes: the end of a session', () => {
   it('needs cluster version 7', () =>
     simulate(async (rig) => {
       rig.store.clusterVersion = 6
-      const error = await started(rig).catch((failure: Error) => failure)
-      expect(String(error)).to.contain('holdfast upgrade')
+      expect(await started(rig).catch(({ message }: Error) => message)).to.contain('holdfast upgrade')
     }))
 
   it('does not come while it is idle, or while it waits for its data (session rule 5)', () =>
@@ -18,7 +17,7 @@ describe('volumes: the end of a session', () => {
       const { a, b, session } = await started(rig)
       await store(session, 0, 10, 1)
       await rig.sleep(5_000)
-      expect(String(await b.begin().catch((error: Error) => error))).to.contain('attached to "a"')
+      expect(await b.begin().catch(({ message }: Error) => message)).to.contain('attached to "a"')
       const resumed = a.restart(({ port }) => (port.delayMs = (request) => (request === 'read' ? 60_000 : 0)))
       await rig.sleep(1_000)
       expect(await codeOf(b.begin())).to.equal('CONDITION_FAILED')

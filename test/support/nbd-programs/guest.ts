@@ -17,10 +17,8 @@ export interface GuestFiles {
 }
 
 /** In the order of their dependencies. A kernel may have some of them built in. */
-const drivers = [
-  ...['virtio_ring', 'virtio', 'virtio_pci_modern_dev', 'virtio_pci_legacy_dev', 'virtio_pci', 'virtio_blk'],
-  ...['failover', 'net_failover', 'virtio_net', 'nbd'],
-]
+const virtio = ['virtio_ring', 'virtio', 'virtio_pci_modern_dev', 'virtio_pci_legacy_dev', 'virtio_pci']
+const drivers = [...virtio, 'virtio_blk', 'failover', 'net_failover', 'virtio_net', 'nbd']
 /** Kernel messages would break the script's lines. The timer check can fail on a busy host. */
 export const kernelArguments = 'console=ttyS0 loglevel=1 panic=-1 no_timer_check cryptomgr.notests mitigations=off'
 /** Sends 127.0.0.0/8 to QEMU's user network, which connects to the host's loopback. The guest has no other route. */
@@ -149,10 +147,10 @@ export async function startGuest(files: GuestFiles, directory: string, plan: Gue
     ['-nic', hasNetwork ? 'user,ipv6=off,model=virtio-net-pci' : 'none'],
     ['-display', 'none', '-serial', `file:${serial}`, '-kernel', files.kernel, '-initrd', initrd],
     ['-append', kernelArguments],
-    ...disks.map((disk, i) => [
-      ...['-drive', `${disk},format=raw,if=none,id=disk${i},discard=unmap,werror=report`],
+    ...disks.flatMap((disk, i) => [
+      ['-drive', `${disk},format=raw,if=none,id=disk${i},discard=unmap,werror=report`],
       // Not NVMe: that device of QEMU 7.2 does not pass FUA on, so the last journal commit would not be durable.
-      ...['-device', `virtio-blk-pci,drive=disk${i}`],
+      ['-device', `virtio-blk-pci,drive=disk${i}`],
     ]),
   ]
   const qemu = spawnProgram('qemu-system-x86_64', flags.flat())

@@ -50,7 +50,11 @@ function serverAccess(): Access | undefined {
 async function keyAccess(folder: string, volume: string, signal: AbortSignal): Promise<Access> {
   const { clusterId, meta, ca, ...credentials } = readVolumeKey(folder)
   const store = await openStore({ meta, ca, credentials }, { sessions: false })
-  await store.volumes.info(volume, { signal }).finally(() => store.close())
+  try {
+    await store.volumes.info(volume, { signal })
+  } finally {
+    await store.close()
+  }
   const variables = {
     CLUSTER_ID: clusterId,
     HOLDFAST_META: meta.join(','),

@@ -16,6 +16,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/main/drill/fault-injectors.ts': '--quiet --file --detach',
   'src/main/server/systemd/':
     '--now --property --value --output --lines --since --gid --user-group --system --home-dir --shell',
+  'src/main/nbd/devices/': '--now --property --value --reload --reinstall',
   'src/main/report/host.ts': '--unit --lines --output --no-pager --quiet',
   'src/drivers/archive/directory/child.ts': '--v8-pool-size',
   'src/main/node/node-settings.ts': '--max-semi-space-size --initial-old-space-size --no-memory-reducer',
@@ -43,9 +44,11 @@ const notAboutTheCli = [
 ]
 
 /** Source that only one command runs. A flag that its messages name alone must be a flag of that command. */
-const commandOfFolder: Readonly<Record<string, string>> = {
+const commandOfFolder: Readonly<Record<string, string | undefined>> = {
   'src/main/gateway/': 's3',
   'src/gateway/s3/': 's3',
+  // Both `volume attach` and `volume detach` run it.
+  'src/main/nbd/devices/': undefined,
   'src/main/nbd/': 'nbd',
   'src/gateway/nbd/': 'nbd',
   'src/main/replicator/': 'replicator',

@@ -81,6 +81,10 @@ describe('sim: claims', function () {
     })
   }
 
+  it('brings back a volume that was removed in use, while a dead disk waits for room', async () => {
+    expect(await run('removed volumes', { roomMiB: 14 }, 'disk')).to.match(/; 1 tests of removed volumes$/)
+  })
+
   it('reverts a whole mass delete while a dead disk waits for room', async () => {
     expect(await run('wrong deletes', { roomMiB: 14 }, 'disk')).to.match(/revert kept\/, .*; 1 tests of wrong deletes$/)
   })

@@ -85,7 +85,7 @@ function adviceFor({ stall, machine, volumes, isNamed }: Group): string {
     'plain-session': `${restart}. If that machine has rebooted or is lost, stop the guest or mount, and run ${release}`,
     'write-back': `stop the guest or mount first, because it may have lost writes. Then run ${release}, and start the gateway and the guest again`,
     'write-through': `${restart}. If the volume is no longer in use, run ${release}`,
-    quota: 'remove snapshots, or raise the quota of .volumes or of the cluster with "holdfast quota set"',
+    quota: 'raise the quota with "holdfast quota set .volumes --bytes SIZE", or that of the cluster',
     space: 'add a disk, or delete data. "holdfast status --details" shows the space',
     nodes: `bring back any storage node that is down, and check that ${there} reaches all of them. The gateway's log has the error`,
     abandoned: `stop any guest or mount that still has it, and run ${release}`,

@@ -22,7 +22,7 @@ function callsOf(volume: Volume, signal: AbortSignal): BlockCalls {
 
 /** It takes no signal, because it also runs after an interrupt. A key without a right to volumes has made none. */
 export async function removeVolume({ volumes }: Store, name: string): Promise<void> {
-  await volumes.delete(name, { force: true, timeoutMs }).catch((error: unknown) => {
+  await volumes.delete(name, { force: true, now: true, timeoutMs }).catch((error: unknown) => {
     const absent = ['NOT_FOUND', 'PERMISSION_DENIED', 'INCOMPATIBLE_VERSION']
     if (!isStoreError(error) || !absent.includes(error.code)) throw error
   })

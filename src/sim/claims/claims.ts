@@ -5,7 +5,13 @@ import { showDomainCounts } from '../../model/disks/tolerance.ts'
 import type { HealthCodeName } from '../../model/health-codes.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { keepOnlyDisks, loseMetadata, loseSite, survive } from './losses.ts'
-import { wrongDelete, wrongDeleteThenDisks, wrongDeleteThenPuts, wrongOverwrite } from './mistakes.ts'
+import {
+  wrongDelete,
+  wrongDeleteThenDisks,
+  wrongDeleteThenPuts,
+  wrongOverwrite,
+  wrongVolumeRemoval,
+} from './mistakes.ts'
 import type { Testbed } from './testbed.ts'
 import type { Trial } from './trial.ts'
 
@@ -102,5 +108,12 @@ export const claims: readonly Claim[] = [
     isHarmless: true,
     test: (trial) =>
       trial.random.pick([wrongDelete, wrongOverwrite, wrongDeleteThenPuts])({ ...trial, prefersUndo: true }),
+  },
+  {
+    loss: 'removed volumes',
+    needs: 'revert',
+    promise: line('a wrong delete'),
+    isHarmless: true,
+    test: wrongVolumeRemoval,
   },
 ]

@@ -50,16 +50,19 @@ export async function loseSite(trial: Trial): Promise<void> {
   // Long enough for a further point, which then has the volume in use.
   await volume.use()
   await delay(trial)
+  const hasVolume = volume.presentSinceMs < sinceMs - 1000
   const found = await testbed
-    .withRestoredSite?.(async (store) => ({ files: await bucket.read(store), image: await volume.read(store) }))
+    .withRestoredSite?.(async (store) => ({
+      files: await bucket.read(store),
+      ofVolume: hasVolume ? volume.compare(await volume.read(store), sinceMs - 1000) : undefined,
+    }))
     .catch(messageOf)
   await volume.crash()
   await volume.read()
-  const { files = {}, image = undefined } = typeof found === 'object' ? found : {}
+  const { files = {}, ofVolume } = typeof found === 'object' ? found : {}
   const failure = typeof found === 'string' ? found : undefined
   // The age was computed a moment before the status arrived.
-  const difference = async (): Promise<string | undefined> =>
-    bucket.compare(files, sinceMs - 1000) ?? volume.compare(image, sinceMs - 1000)
+  const difference = async (): Promise<string | undefined> => bucket.compare(files, sinceMs - 1000) ?? ofVolume
   await trial.judge({ command: 'the restore from the archive', failure, difference }, trial.promise)
 }
 

@@ -1,10 +1,12 @@
-/** A wrong delete or overwrite, and the `revert` or `undo` that takes it back. */
+/** A wrong delete or overwrite, and the `revert`, `undo` or `volume rollback` that takes it back. */
 
+import { isStoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { resolveTime } from '../../sdk/rewind/time.ts'
 import { pauseMs } from '../../sdk/undo/bursts.ts'
 import type { Facts } from '../archive/model.ts'
+import { outageCodes } from '../undo/past.ts'
 import { folders } from './bucket.ts'
 import { undoBursts } from './undo-bursts.ts'
 import { delay, type Trial } from './trial.ts'
@@ -117,4 +119,32 @@ export async function wrongDeleteThenDisks(trial: Trial, count: number): Promise
   const mistake = { what: 'a delete and a lost disk', commit, mayDisplace: () => true }
   await commitAndRevert({ ...trial, promise: undefined }, mistake)
   await repair?.()
+}
+
+function refusalOf(error: unknown): string {
+  if (!isStoreError(error) || error.code === 'INTERNAL' || outageCodes.includes(error.code)) throw error
+  return error.message
+}
+
+/** The volume is in use. Its snapshot yields to what outranks the undo of objects. */
+export async function wrongVolumeRemoval(trial: Trial): Promise<void> {
+  const { testbed, volume, status } = trial
+  const { volumes } = testbed.store
+  await volume.use()
+  const sinceMs = testbed.nowMs()
+  const removal = await volume.remove()
+  await volume.crash()
+  await delay(trial)
+  const failure =
+    removal.keptAs === null
+      ? `the removal was final: ${removal.reason}`
+      : await volumes.rollback(removal.keptAs).then(() => undefined, refusalOf)
+  const kept = await volumes.expiring({ volume: volume.name })
+  const hasYielded = removal.keptAs !== null && !kept.some(({ name }) => name === removal.keptAs)
+  const isExcused = hasYielded && (testbed.hasOtherWriters || status.chunks.lastCopy > 0)
+  const result = { command: 'the rollback of a removed volume', failure, difference: () => volume.check(sinceMs) }
+  if (await trial.judge(result, isExcused ? undefined : trial.promise)) return
+  await volume.use()
+  await volume.crash()
+  await volume.read()
 }

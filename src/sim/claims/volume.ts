@@ -3,7 +3,8 @@
 import { equalBytes } from '../../base/bytes.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import type { Volume } from '../../sdk/api/volume-types.ts'
+import type { Volume, VolumeRemoval } from '../../sdk/api/volume-types.ts'
+import { hasCode } from '../../sdk/volumes/heads.ts'
 import { outageCodes } from '../undo/past.ts'
 import type { Testbed } from './testbed.ts'
 
@@ -36,6 +37,10 @@ export class JudgedVolume {
   readonly #testbed: Pick<Testbed, 'store' | 'nowMs' | 'sleep'>
   readonly #writes: Write[][] = Array.from({ length: blocks }, () => [{ number: 0, flushedMs: 0 }])
   #count = 0
+  /** A removal may not have been undone. */
+  #mayBeGone = false
+  /** An earlier state of the cluster may lack the volume. */
+  presentSinceMs = 0
   #client: { readonly volume: Volume; readonly work: Promise<unknown>; stop(): void } | undefined
 
   constructor(testbed: Pick<Testbed, 'store' | 'nowMs' | 'sleep'>) {
@@ -51,6 +56,7 @@ export class JudgedVolume {
   /** Starts a client that writes and flushes until `crash`. Resolves after its first flush. */
   async use(): Promise<void> {
     await this.crash()
+    if (this.#mayBeGone) await this.#createAgain()
     const volume = await this.#testbed.store.volumes.open(this.name, { takeOver: true, timeoutMs: readMs })
     const unflushed: Write[] = []
     const state = { isStopped: false }
@@ -77,6 +83,27 @@ export class JudgedVolume {
     const stop = (): void => void (state.isStopped = true)
     this.#client = { volume, work: run().catch((error: unknown) => error), stop }
     await first
+  }
+
+  /** `volume rm --force`. Unless `check` finds the volume again, the next `use` makes a new one. */
+  remove(): Promise<VolumeRemoval> {
+    this.#mayBeGone = true
+    return this.#testbed.store.volumes.remove(this.name, { force: true })
+  }
+
+  async #createAgain(): Promise<void> {
+    const { volumes } = this.#testbed.store
+    await volumes.delete(this.name, { force: true, now: true }).catch((error: unknown) => {
+      if (!hasCode(error, 'NOT_FOUND')) throw error
+    })
+    await volumes.create(this.name, { size })
+    for (const writes of this.#writes) writes.splice(0, writes.length, { number: 0, flushedMs: 0 })
+    this.#reappeared()
+  }
+
+  #reappeared(): void {
+    this.#mayBeGone = false
+    this.presentSinceMs = this.#testbed.nowMs()
   }
 
   /** Ends the client without a flush or a detach. Resolves to the error that it has got, if any. */
@@ -115,6 +142,7 @@ export class JudgedVolume {
     const image = await this.read()
     const difference = this.compare(image, sinceMs)
     if (difference !== undefined) return difference
+    if (this.#mayBeGone) this.#reappeared()
     const nowMs = this.#testbed.nowMs()
     for (const [block, writes] of this.#writes.entries()) {
       const found = this.#writeIn(image, block, writes)

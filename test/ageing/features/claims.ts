@@ -90,6 +90,7 @@ export function claims({ cluster, tally, random }: Context): Feature {
     finish: async () => {
       isLoaded = false
       await bucket.work(3)
+      await judge.test(cheap.find(({ loss }) => loss === 'removed volumes')!)
       await judge.test(ofExport)
     },
     check: async (store) => {

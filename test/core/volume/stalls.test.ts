@@ -9,7 +9,7 @@ function silent(name: string, machine: string): Watched {
   return { name, attachment, fence: emptyFence, predatesRestore: false, silentMs: 60_000, blockedMs: 0 }
 }
 
-function summaries(watched: readonly Watched[], maySee = (_: string): boolean => true): string[] {
+function summaries(watched: readonly Watched[], maySee: (name: string) => boolean = () => true): string[] {
   return stallFindings(watched, maySee).codes.map(({ summary }) => summary)
 }
 

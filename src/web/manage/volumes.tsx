@@ -167,7 +167,7 @@ function VolumeTable({ volumes, total, nowMs }: VolumesPage): VNode {
       <span key="state" class="state" title={volume.problem}>
         <StatusIcon tone={toneOf(volume, nowMs)} /> {showState(volume)}
       </span>,
-      volume.attachment === null ? '' : showName(volume.attachment.client),
+      volume.attachment === null ? '' : showName(volume.attachment.session?.machine ?? volume.attachment.client),
       volume.attachment === null ? '' : showAgo(volume.attachment.seenMs, nowMs),
       volume.readOnly ? (
         ''

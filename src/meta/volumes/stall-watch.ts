@@ -50,6 +50,8 @@ export class StallWatch {
   }
 
   applied(results: readonly AppliedReply[]): void {
+    // A witness has no replies, and no state to read.
+    if (results.length === 0) return
     for (const { reply } of results) {
       if (!reply.ok || reply.kind !== 'committed') continue
       for (const { bucket, key } of reply.objects) {

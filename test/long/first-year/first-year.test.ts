@@ -231,7 +231,7 @@ needs.describe("long: a team's first year", () => {
     expect(await team.run(rewind.command('ls -r photos/2026/', at))).to.include('panorama.jpg')
     const sums = await team.run(`${rewind.command('get -r photos/2026', at)}; sha256sum check/*`)
     for (const sum of good.values()) expect(sums).to.include(sum)
-    const plan = await team.run(`! ${rewind.command('revert photos/2026', at)}`)
+    const plan = await team.run(`! ${rewind.command('revert photos/2026', { '14:00': at['2h'] })}`)
     expect(plan).to.include('to do it: ')
     await team.run(/to do it: (.*)/.exec(plan)![1]!)
     photos.current = good
@@ -239,11 +239,10 @@ needs.describe("long: a team's first year", () => {
   })
 
   it('takes back the deletion of all objects of a bucket that has never had versions', async () => {
-    const at = { photos: 'documents', '2h': new Date().toISOString() }
-    await delay(1000)
     await team.run('holdfast rm -r documents --yes')
     expect(await team.run('holdfast ls -r documents')).not.to.include('scans')
-    const plan = await team.run(`! ${new Page('recover').command('holdfast revert', at)}`)
+    const list = await team.run(new Page('recover').command('holdfast undo', { photos: 'documents' }))
+    const plan = await team.run(`! ${/add its id: (.*)/.exec(list)?.[1] ?? expect.fail(list)}`)
     await team.run(/to do it: (.*)/.exec(plan)?.[1] ?? expect.fail(plan))
     await team.expectWhole()
   })

@@ -3,6 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { Prng } from '../../src/base/prng.ts'
 import type { Store } from '../../src/main/index.ts'
+import { volumesBucket } from '../../src/model/names.ts'
 import { until } from '../support/processes.ts'
 import type { TestMachine } from '../support/server/machines.ts'
 import type { Cluster, Shape } from './cluster.ts'
@@ -137,7 +138,8 @@ export class Ageing {
     this.#say(`the data on ${machines.map(({ name }) => name).join(', ')} matches the model, and fsck --deep is clean`)
   }
 
-  async #fsck({ admin }: Store, replicas: number): Promise<void> {
+  async #fsck(store: Store, replicas: number): Promise<void> {
+    const { admin } = store
     await until(
       'no replica is missing',
       async () => {
@@ -149,9 +151,12 @@ export class Ageing {
     )
     // It runs only once, because a bad replica is repaired when it is found. A busy host may need many minutes.
     const report = await admin.fsck({ deep: true })
-    // `chunks` also counts deleted ones, which may be freed before they are read. Each object has a chunk of its own.
-    const { verdict, objects: stored, copiesRead, copiesUnread } = report
-    if (verdict !== 'whole' || stored === 0 || copiesUnread > 0 || copiesRead < replicas * stored)
+    // `chunks` also counts deleted ones, which may be freed before they are read. Each object has a chunk of its own,
+    // except those of volumes: a head is empty, and a snapshot shares its chunks.
+    const { verdict, copiesRead, copiesUnread } = report
+    let stored = report.objects
+    for await (const _ of store.list(volumesBucket)) stored--
+    if (verdict !== 'whole' || stored <= 0 || copiesUnread > 0 || copiesRead < replicas * stored)
       throw new Error(`fsck --deep: ${JSON.stringify(report).slice(0, 2000)}`)
   }
 }

@@ -49,7 +49,10 @@ function runsNode(): boolean {
 /** Loads the kernel's module. Throws USAGE. */
 export async function prepareDevices(volume: string, allowsDeadlock: boolean): Promise<void> {
   const refusal = (why: string): StoreError =>
-    new StoreError('USAGE', `${why}. For the URI of a QEMU guest, run: sudo holdfast volume attach ${volume} --no-device`)
+    new StoreError(
+      'USAGE',
+      `${why}. For the URI of a QEMU guest, run: sudo holdfast volume attach ${volume} --no-device`,
+    )
   // The nodes run without PR_SET_IO_FLUSHER, so they could wait for the device while it waits for them.
   if (runsNode()) throw refusal('a mount on a server can deadlock it when memory is short, so a server gets no device')
   // PR_SET_IO_FLUSHER prevents one known deadlock, but a small machine has hung with it too.

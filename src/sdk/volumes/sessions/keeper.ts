@@ -143,7 +143,7 @@ export class Keeper {
       }
       throwIfAborted(signal)
       // What the other session of a migration wrote must not be undone either.
-      spool.drop(0, volume.fence?.commits ?? 0)
+      spool.drop(undefined, volume.fence?.commits ?? 0)
     } catch (error) {
       volume.abandon()
       throw error
@@ -158,7 +158,7 @@ export class Keeper {
     await sleep(env.clock, fence?.attachment?.standby === undefined ? idleMs : migrationMs, signal)
     if (this.volume !== volume) return
     // Spills have stored everything, so this flush only frees the spool's memory.
-    if (!spool.isEmpty && !volume.isDirty) await flush(volume, signal)
+    if (spool.hasFiles && !volume.isDirty) await flush(volume, signal)
     if (fence?.attachment?.standby === undefined) return
     await withSignal(fence.confirm(), signal)
     if (fence.attachment?.standby?.isAsking) await this.#handOver(volume, signal)

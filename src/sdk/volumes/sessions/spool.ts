@@ -2,7 +2,7 @@
  * The state of a session, and its writes that may not be durable yet. See docs/formats/volume.md.
  *
  * Invariants: the files from `first` up to `next` have the writes in the order in which they were applied. One write of
- * the state drops files and records the commit that replaces them. Only the last file can end with a torn record.
+ * the state drops writes and records the commit that replaces them. Only the last file can end with a torn record.
  */
 
 import { isStoreError, StoreError } from '../../../model/errors.ts'
@@ -39,6 +39,8 @@ interface SessionState extends SessionIdentity {
   /** A volume with this many commits has every answered write that is not in the files. */
   readonly commits: number
   readonly first: number
+  /** The dropped bytes at the start of file `first`. */
+  readonly skip: number
   readonly next: number
   readonly death: Death | null
 }
@@ -50,6 +52,9 @@ export interface SpooledChange {
   readonly bytes: Uint8Array | undefined
 }
 
+/** A position between two records. */
+export type Cut = Pick<SessionState, 'first' | 'skip'>
+
 export interface SpoolLimits {
   readonly fileBytes: number
   readonly bytes: number
@@ -58,8 +63,8 @@ export interface SpoolLimits {
 function parseState(bytes: Uint8Array | undefined): SessionState | undefined {
   try {
     const state = JSON.parse(new TextDecoder().decode(bytes)) as SessionState
-    const hasCounts = [state.size, state.owner, state.commits, state.first, state.next].every(Number.isSafeInteger)
-    return state.format === spoolFormat && hasCounts ? state : undefined
+    const counts = [state.size, state.owner, state.commits, state.first, state.skip, state.next]
+    return state.format === spoolFormat && counts.every(Number.isSafeInteger) ? state : undefined
   } catch {
     return undefined
   }
@@ -94,8 +99,8 @@ export class Spool {
   }
 
   static create(folder: SpoolFolder, limits: SpoolLimits, identity: SessionIdentity, commits: number): Spool {
-    const start = { format: spoolFormat, bootId: folder.bootId, owner: 1, commits, first: 0, next: 0, death: null }
-    const spool = new Spool(folder, limits, { ...identity, ...start })
+    const start = { format: spoolFormat, bootId: folder.bootId, owner: 1, commits, death: null }
+    const spool = new Spool(folder, limits, { ...identity, ...start, first: 0, skip: 0, next: 0 })
     folder.removeAll()
     spool.#save({})
     return spool
@@ -113,6 +118,8 @@ export class Spool {
     for (const name of folder.list()) {
       if (Number(name) < state.first || Number(name) >= state.next) folder.remove(name)
     }
+    // `isEmpty` needs this size.
+    if (state.skip > 0) spool.#resize(state.first, folder.read(String(state.first))?.length ?? 0)
     return spool
   }
 
@@ -127,12 +134,18 @@ export class Spool {
   }
 
   get isEmpty(): boolean {
-    return this.#state.first === this.#state.next
+    const { first, skip, next } = this.#state
+    return first === next || (first === next - 1 && skip === this.#sizes.get(first))
+  }
+
+  /** An empty spool keeps its last file until a flush finds no new change. */
+  get hasFiles(): boolean {
+    return this.#state.first < this.#state.next
   }
 
   /** The files of an earlier process count once they were read. */
   get bytes(): number {
-    return this.#bytes
+    return Math.max(0, this.#bytes - this.#state.skip)
   }
 
   /** Never throws. The caller must flush before it answers a change that counts in `misses`. */
@@ -154,31 +167,35 @@ export class Spool {
     }
   }
 
-  /** Call it before a flush, and give the result to `drop` after that flush. Later changes go to a new file. */
-  cut(): number {
-    this.#closeFile()
+  /** Call it before a flush, and give the result to `drop` after that flush. */
+  cut(): Cut {
+    // A busy session keeps its file, because a new one for each flush would slow synchronous writes by a fifth.
+    if (this.uncutBytes === 0) this.#closeFile()
     this.uncutBytes = 0
-    return this.#state.next
+    const { next } = this.#state
+    if (this.#file === undefined) return { first: next, skip: 0 }
+    return { first: next - 1, skip: this.#sizes.get(next - 1) ?? 0 }
   }
 
-  /** Forgets the files before `cut`, whose changes the volume has after `commits` commits. */
-  drop(cut: number, commits: number): void {
-    const { first, commits: known } = this.#state
-    if (this.#isClosed || (cut <= first && commits <= known)) return
-    this.#save({ first: Math.max(first, cut), commits: Math.max(known, commits) })
-    this.#removeFiles(first, cut)
+  /** Forgets the changes before `cut`, which the volume has after `commits` commits. */
+  drop(cut: Cut | undefined, commits: number): void {
+    const { first, skip, commits: known } = this.#state
+    const isLater = cut !== undefined && (cut.first > first || (cut.first === first && cut.skip > skip))
+    if (this.#isClosed || (!isLater && commits <= known)) return
+    this.#save({ ...(isLater && cut), commits: Math.max(known, commits) })
+    this.#removeFiles(first, this.#state.first)
   }
 
   /** In their order. It reads one file at a time, and throws CORRUPT if an answered change may be missing. */
   *changes(): Generator<SpooledChange> {
-    const { first, next } = this.#state
+    const { first, skip, next } = this.#state
     this.#closeFile()
     for (let number = first; number < next; number++) {
       const content = this.#folder.read(String(number))
       if (content === undefined) throw damaged(`its file ${number} is missing`)
       this.#resize(number, content.length)
       const view = new DataView(content.buffer, content.byteOffset, content.length)
-      let at = 0
+      let at = number === first ? skip : 0
       while (at + headerBytes <= content.length) {
         const [kind, offset, length] = [view.getUint32(at), view.getFloat64(at + 4), view.getFloat64(at + 12)]
         const isRange = [offset, length].every((one) => Number.isSafeInteger(one) && one >= 0)
@@ -190,7 +207,7 @@ export class Spool {
         at = end
       }
       if (at === content.length) continue
-      if (number < next - 1) throw damaged(`its file ${number} is cut off`)
+      if (number < next - 1 || at > content.length) throw damaged(`its file ${number} is cut off`)
       // The process ended during this append, so the write was never answered.
       this.#torn = number
     }
@@ -215,7 +232,7 @@ export class Spool {
   markDead(death: Death): void {
     const { first, next } = this.#state
     this.#closeFile()
-    this.#save({ death: { ...death, reason: death.reason.slice(0, 400) }, first: next })
+    this.#save({ death: { ...death, reason: death.reason.slice(0, 400) }, first: next, skip: 0 })
     this.#removeFiles(first, next)
   }
 

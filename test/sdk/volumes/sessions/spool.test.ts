@@ -63,6 +63,21 @@ describe('volumes: the spool of a session', () => {
     }
   })
 
+  it('keeps one file through flushes, and replays only what the last flush lacks (session rule 2)', () =>
+    simulate(async (rig) => {
+      const { a, session } = await started(rig)
+      for (const value of [1, 2, 3]) await store(session, 0, 10, value)
+      expect(a.folder.list()).to.have.members(['state', '0'])
+      expect([session.isDirty, session.spooledBytes]).to.deep.equal([false, 0])
+      const resumed = a.restart()
+      expect(resumed.isDirty).to.equal(false)
+      await store(resumed, 0, 10, 4)
+      await resumed.write(20, filled(10, 5))
+      const last = a.restart()
+      expect(await runsIn(last)).to.deep.equal(['0+10=4', '20+10=5'])
+      expect(last.spooledBytes, 'one record').to.equal(30)
+    }))
+
   it('survives crashes during its replay', () =>
     simulate(async (rig) => {
       const { a, session } = await started(rig)

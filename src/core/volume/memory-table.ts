@@ -27,8 +27,10 @@ interface Slabs {
   readonly buffers: Uint8Array[]
   /** The room at the end of the last buffer. */
   freeBytes: number
-  /** A read or a flush has taken extents, and may use them after the table's spill. */
+  /** A read has taken extents, and may use them after the table's spill. */
   isShared: boolean
+  /** The flushes that have taken extents and have not succeeded. */
+  flushes: number
 }
 
 export class MemoryTable implements SortedRanges {
@@ -41,7 +43,7 @@ export class MemoryTable implements SortedRanges {
   trimmedBytes = 0
   /** All its trims, also those that later writes have replaced. What older layers hold there is dead in any case. */
   readonly trims: TableExtent[] = []
-  readonly slabs: Slabs = { buffers: [], freeBytes: 0, isShared: false }
+  readonly slabs: Slabs = { buffers: [], freeBytes: 0, isShared: false, flushes: 0 }
 
   get extents(): readonly TableExtent[] {
     return this.#extents
@@ -88,12 +90,13 @@ export class MemoryTable implements SortedRanges {
 
   /** A flush that fails does not call `markDurable`, so the next one takes the same writes again. */
   unflushed(): Unflushed {
-    this.slabs.isShared = true
+    this.slabs.flushes++
     const upTo = { writes: this.#writes, memoryBytes: this.memoryBytes }
     return {
       extents: this.#extents.filter(({ write }) => write > this.#durable.writes),
       markDurable: () => {
         this.#durable = upTo
+        this.slabs.flushes--
       },
     }
   }

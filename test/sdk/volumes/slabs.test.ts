@@ -48,6 +48,16 @@ describe('the slabs of a memory table', () => {
       expect(runsOf(await volume.read(0, 2 * slab))).to.deep.equal([`0+${2 * slab}=1`])
     }))
 
+  it('return to the pool after a flush has logged a part of them', () =>
+    simulate(async (rig) => {
+      const { volume } = await start(rig)
+      const pooled = pieceMemory.take(slab)
+      pieceMemory.giveBack(pooled)
+      await store(volume, 0, slab, 1)
+      await store(volume, slab, 2 * slab, 2)
+      expect([1, 2, 3].map(() => pieceMemory.take(slab).buffer)).to.include(pooled.buffer)
+    }))
+
   it('stay intact for a read that outlasts the spill', () =>
     simulate(async (rig) => {
       const { volume, port } = await start(rig)

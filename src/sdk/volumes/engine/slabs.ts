@@ -2,7 +2,7 @@
  * Holds the data of large memory tables in pooled buffers. With a new buffer for each write, V8 would collect its whole
  * heap every few dozen megabytes.
  *
- * Invariant: a slab returns to the pool only if the committed spill of its table was its only user.
+ * Invariant: a slab returns to the pool only if the committed spill of its table was its last user.
  */
 
 import type { MemoryTable } from '../../../core/volume/memory-table.ts'
@@ -41,5 +41,5 @@ export function copyFor(table: MemoryTable, bytes: Uint8Array): Uint8Array[] {
 
 /** Call it when a committed layer holds the table. */
 export function recycleSlabs({ slabs }: MemoryTable): void {
-  if (!slabs.isShared) for (const buffer of slabs.buffers.splice(0)) pieceMemory.giveBack(buffer)
+  if (!slabs.isShared && slabs.flushes === 0) for (const buffer of slabs.buffers.splice(0)) pieceMemory.giveBack(buffer)
 }

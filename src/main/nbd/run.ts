@@ -15,6 +15,7 @@ import type { AttachMode } from '../../model/volumes.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
+import { lastClusterFile } from '../server/checks/saved-settings.ts'
 import { type Running, runService } from '../service/run.ts'
 import { type ServiceFlags, serviceSettings } from '../service/settings.ts'
 import { listenNbd, type NbdAddress, type NbdListener } from './listen.ts'
@@ -77,6 +78,12 @@ function addressOf(flags: NbdFlags): NbdAddress {
 function modeOf({ readOnly, writeThrough }: NbdFlags): AttachMode {
   if (readOnly && writeThrough) usage('give --read-only or --write-through, not both')
   return readOnly ? 'read-only' : writeThrough ? 'write-through' : 'write-back'
+}
+
+/** On a server, the gateway of `volume attach` reads that server's disks directly, like its S3 gateway. */
+function localDisksOf({ localDisk, sessions, dir, cert }: NbdFlags): readonly string[] | undefined {
+  if (localDisk !== undefined || sessions === undefined || dir === undefined || cert === undefined) return localDisk
+  return lastClusterFile(dir)?.storage.flatMap(({ disks }) => disks)
 }
 
 function tlsOf({ certificate, clientCa }: Running): (() => NbdTls) | undefined {
@@ -176,7 +183,8 @@ export async function runNbd(
   const address = addressOf(flags)
   const mode = modeOf(flags)
   const settings = serviceSettings(flags, environment, 'host' in address ? address.host : '127.0.0.1')
-  await runService('nbd', { ...settings, clientCa: flags.tlsClientCa }, stopped, async (running) => {
+  const service = { ...settings, clientCa: flags.tlsClientCa, localDisks: localDisksOf(flags) }
+  await runService('nbd', service, stopped, async (running) => {
     const { env, admin, signal } = running
     const { log, metrics } = env
     const store = createClient(env, {

@@ -1,19 +1,20 @@
 /**
- * Block volumes through fio against Ceph RBD and an earlier build, the attach after a crash, and the gateway's memory.
+ * Block volumes through fio against Ceph RBD and an earlier build, the waits after a crash, and the gateway's memory.
  *
- * Usage: npm run bench -- volumes [--jobs write,read,random-write,flush,random-read,attach,wide] [--with ceph]
- *          [--before CHECKOUT] [--size 256MiB] [--seconds 20] [--warm 5] [--rounds 3]
+ * Usage: npm run bench -- volumes [--jobs write,read,random-write,flush,random-read,attach,waits,wide]
+ *          [--with ceph,qemu-nbd] [--before CHECKOUT] [--size 256MiB] [--seconds 20] [--warm 5] [--rounds 3]
  * bench/README.md describes the method.
  */
 
 import { execFile, execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { table } from '../src/cli/format.ts'
 import { parseBytes } from '../src/config/units.ts'
 import { connect, type Store } from '../src/main/index.ts'
+import { sessionPaths } from '../src/main/nbd/sessions/control.ts'
 import { StoreError } from '../src/model/errors.ts'
 import { quote, volumesBucket } from '../src/model/names.ts'
 import { defaultTuning } from '../src/sdk/volumes/engine/tuning.ts'
@@ -40,12 +41,17 @@ import {
   runJob,
   startFio,
   startGateway,
+  startRelay,
   type Target,
 } from './volumes/fio.ts'
+import { measureWaits, type WaitSeconds, waits } from './volumes/sessions.ts'
 
 const MiB = 2 ** 20
 const attachGoalSeconds = 5
 const memoryGoalMiB = 768
+/** The least ratios of a rate: to that of the earlier build, and through qemu-nbd to that at the gateway's socket. */
+const beforeMust = 0.8
+const relayMust = 0.5
 /** The cluster frees deleted log records and layers after 2 s. That must not fall into the next job. */
 const quietMs = 3000
 const settleMaxMs = 300_000
@@ -56,12 +62,13 @@ interface Holdfast {
   readonly store: Store
   readonly disks: readonly string[]
   gateway(args?: readonly string[]): Promise<Gateway>
+  sessions(directory: string): Promise<Gateway>
 }
 
 interface Subject {
   /** `local` is `holdfast` with local reads. It runs only the read jobs. */
-  readonly name: 'holdfast' | 'local' | 'before' | 'ceph'
-  readonly target: Target
+  readonly name: 'holdfast' | 'local' | 'qemu-nbd' | 'before' | 'ceph'
+  run(fio: (target: Target) => Promise<FioFigures>): Promise<FioFigures>
   /** Waits for the background work of a job, and resolves with its seconds. */
   settle(isWrite: boolean): Promise<number>
 }
@@ -83,6 +90,7 @@ interface Attach {
 interface Results {
   readonly runs: Run[]
   readonly attaches: Attach[]
+  readonly waits: WaitSeconds[]
   wide?: FioFigures
   /** The gateways' peak resident memory, by what they did. */
   readonly peaksMiB: Record<string, number>
@@ -90,7 +98,7 @@ interface Results {
 
 const isRead = (job: JobName): boolean => job.endsWith('read')
 const jobNames = Object.keys(jobs) as JobName[]
-const allNames = [...jobNames, 'attach', 'wide'] as const
+const allNames = [...jobNames, 'attach', 'waits', 'wide'] as const
 const { values } = parseArgs({
   options: {
     jobs: { type: 'string', default: allNames.join(',') },
@@ -104,7 +112,8 @@ const { values } = parseArgs({
 })
 const chosen = wordsOf('--jobs', values.jobs, allNames)
 const compared = jobNames.filter((job) => chosen.has(job))
-const withCeph = wordsOf('--with', values.with, ['ceph']).has('ceph') && compared.length > 0
+const others = wordsOf('--with', values.with, ['ceph', 'qemu-nbd'])
+const withCeph = others.has('ceph') && compared.length > 0
 const seconds = countOf('--seconds', values.seconds)
 const warmSeconds = countOf('--warm', values.warm)
 const rounds = countOf('--rounds', values.rounds)
@@ -117,7 +126,8 @@ const beforeProgram = values.before === undefined ? undefined : resolve(values.b
 if (beforeProgram !== undefined && !existsSync(beforeProgram)) {
   throw new StoreError('USAGE', `${beforeProgram} does not exist: give --before a built checkout`)
 }
-const programs = ['fio', ...(chosen.has('attach') ? ['qemu-io'] : []), ...(withCeph ? ['ceph-osd', 'rbd'] : [])]
+const needsQemu = chosen.has('attach') || chosen.has('waits') || others.has('qemu-nbd')
+const programs = ['fio', ...(needsQemu ? ['qemu-io', 'qemu-nbd'] : []), ...(withCeph ? ['ceph-osd', 'rbd'] : [])]
 const missing = programs.find((program) => !isOnPath(program))
 if (missing !== undefined) throw new StoreError('USAGE', `${missing} is not installed`)
 
@@ -131,7 +141,11 @@ async function startHoldfast(directory: string, program: string): Promise<Holdfa
   return {
     store,
     disks: file.storage.flatMap(({ disks }) => disks),
-    gateway: (args) => startGateway(program, directory, join(directory, `nbd-${++gateways}.sock`), args),
+    gateway: (args = []) => {
+      const socket = join(directory, `nbd-${++gateways}.sock`)
+      return startGateway(program, directory, socket, ['--socket', socket, ...args])
+    },
+    sessions: (path) => startGateway(program, directory, sessionPaths(path).nbdSocket, ['--sessions', path]),
   }
 }
 
@@ -153,7 +167,7 @@ async function settle(store: Store, gateway: Gateway, name: string, isWrite: boo
 }
 
 async function measureJob(subject: Subject, job: JobName): Promise<Run> {
-  const figures = await runJob(subject.target, jobs[job], seconds)
+  const figures = await subject.run((target) => runJob(target, jobs[job], seconds))
   const afterSeconds = await subject.settle(!isRead(job))
   const amount = jobs[job].unit === 'MB/s' ? figures.bytes / 1e6 : figures.operations
   const rate = amount / (figures.seconds + (job === 'random-write' ? afterSeconds : 0))
@@ -168,28 +182,37 @@ async function subjectOf(name: Subject['name'], holdfast: Holdfast): Promise<Sub
   return {
     name,
     gateway,
-    target: gateway.target('bench'),
+    run: (fio) => fio(gateway.target('bench')),
     settle: (isWrite) => settle(store, gateway, 'bench', isWrite),
   }
 }
 
+/** The relay ends after each job, so that the gateway detaches the volume as for the other subjects. */
+function relayed(subject: Subject & { gateway: Gateway }): Subject {
+  const run: Subject['run'] = async (fio) => {
+    const relay = await startRelay(subject.gateway, 'bench', `${subject.gateway.socket}.relay`)
+    return fio(relay.target).finally(() => relay.stop())
+  }
+  return { ...subject, name: 'qemu-nbd', run }
+}
+
 async function compare(holdfast: Holdfast, directory: string, results: Results): Promise<void> {
   const rbd = withCeph ? await startRbd(directory, size / MiB) : undefined
-  const ours = [await subjectOf('holdfast', holdfast), await subjectOf('local', holdfast)]
-  const subjects: Subject[] = [...ours]
+  const ours = [await subjectOf('holdfast', holdfast), await subjectOf('local', holdfast)] as const
+  const subjects: Subject[] = [...ours, ...(others.has('qemu-nbd') ? [relayed(ours[0])] : [])]
   if (beforeProgram !== undefined) {
     subjects.push(await subjectOf('before', await startHoldfast(join(directory, 'before'), beforeProgram)))
   }
-  if (rbd !== undefined) subjects.push({ name: 'ceph', target: rbd, settle: () => Promise.resolve(0) })
+  if (rbd !== undefined) subjects.push({ name: 'ceph', run: (fio) => fio(rbd), settle: () => Promise.resolve(0) })
   const running = (job: JobName): Subject[] => subjects.filter(({ name }) => name !== 'local' || isRead(job))
   // A read of a hole reaches no disk.
   for (const subject of running('write')) {
-    await runFio(subject.target, jobs.write.args)
+    await subject.run((target) => runFio(target, jobs.write.args))
     await subject.settle(true)
   }
   for (const job of compared) {
     for (const subject of running(job)) {
-      await runJob(subject.target, { ...jobs[job], warmsUp: false }, warmSeconds)
+      await subject.run((target) => runJob(target, { ...jobs[job], warmsUp: false }, warmSeconds))
       await subject.settle(!isRead(job))
     }
   }
@@ -247,7 +270,7 @@ const verdict = (isMet: boolean): string => (isMet ? 'met' : 'missed')
 
 /** The rows of one job on one of this build's gateways. */
 function rowsOf(runs: readonly Run[], job: JobName, ours: Run['store']): { rate: string[]; goals: string[][] } {
-  const { unit, goal, must } = jobs[job]
+  const { unit, goal } = jobs[job]
   const of = (store: Run['store'], figure: 'rate' | 'bytes' | 'afterSeconds' = 'rate'): number =>
     median(runs.filter((run) => run.job === job && run.store === store).map((run) => run[figure]))
   const ran = (store: Run['store']): boolean => runs.some((run) => run.store === store)
@@ -255,27 +278,39 @@ function rowsOf(runs: readonly Run[], job: JobName, ours: Run['store']): { rate:
   const passes = of(ours, 'bytes') / size
   let caveat = job === 'random-write' && passes < 1 ? ', but too short for a rewrite' : ''
   if (isRead(job) && size < 4 * defaultTuning.dataCacheBytes) caveat = ', but --size is under 4 times the cache'
-  const against = (store: Run['store'], least: number, flag: string): string[] =>
+  const against = (store: Run['store'], least: number, flag: string, subject = ours): string[] =>
     ran(store)
-      ? [`${rounded(of(ours) / of(store), 2)}`, verdict(of(ours) / of(store) >= least) + caveat]
+      ? [`${rounded(of(subject) / of(store), 2)}`, verdict(of(subject) / of(store) >= least) + caveat]
       : ['-', `needs ${flag}${caveat}`]
   const rates = ([ours, 'before', 'ceph'] as const).map((store) => (ran(store) ? `${rounded(of(store))}` : '-'))
   return {
     rate: [name, unit, ...rates, `${rounded(of(ours, 'afterSeconds'), 1)}`, `${rounded(passes, 2)}`],
     goals: [
-      [name, `must: ${must} of before`, ...against('before', must, '--before')],
+      [name, `must: ${beforeMust} of before`, ...against('before', beforeMust, '--before')],
+      ...(ours === 'holdfast' && ran('qemu-nbd')
+        ? [[`${job}, qemu-nbd`, `must: ${relayMust} of the socket`, ...against(ours, relayMust, '', 'qemu-nbd')]]
+        : []),
       [name, `${goal} of RBD`, ...against('ceph', goal, '--with ceph')],
     ],
   }
 }
 
-function report({ runs, attaches, peaksMiB }: Results): string {
+function waitRows(measured: readonly WaitSeconds[]): string[][] {
+  return (measured.length === 0 ? [] : (Object.keys(waits) as (keyof WaitSeconds)[])).map((kind) => {
+    const { name, mustSeconds, goalSeconds } = waits[kind]
+    const worst = Math.max(...measured.map((round) => round[kind]))
+    const target = `under ${goalSeconds} s (must: ${mustSeconds} s)`
+    return [name, target, `${rounded(worst, 2)} s`, verdict(worst < goalSeconds)]
+  })
+}
+
+function report({ runs, attaches, waits: waited, peaksMiB }: Results): string {
   const rows = compared.flatMap((job) => [
     ...(isRead(job) ? [rowsOf(runs, job, 'local')] : []),
     rowsOf(runs, job, 'holdfast'),
   ])
   const rates = rows.map(({ rate }) => rate)
-  const goals = rows.flatMap((row) => row.goals)
+  const goals = [...rows.flatMap((row) => row.goals), ...waitRows(waited)]
   const [worst] = attaches.toSorted((a, b) => b.seconds - a.seconds)
   if (worst !== undefined) {
     const name = `attach, log of ${worst.logRecords} records and ${rounded(worst.logMiB)} MiB`
@@ -292,16 +327,22 @@ function report({ runs, attaches, peaksMiB }: Results): string {
 
 await runInScratch(tmpdir(), async (scratch) => {
   const holdfast = await startHoldfast(join(scratch, 'holdfast'), binPath)
-  const results: Results = { runs: [], attaches: [], peaksMiB: {} }
+  const results: Results = { runs: [], attaches: [], waits: [], peaksMiB: {} }
   try {
     if (compared.length > 0) await alone(join(scratch, 'ceph'), (directory) => compare(holdfast, directory, results))
     if (chosen.has('attach')) {
       for (let round = 1; round <= rounds; round++) await measureAttach(holdfast, `crashed-${round}`, results)
     }
+    for (let round = 1; round <= rounds && chosen.has('waits'); round++) {
+      const name = `waits-${round}`
+      await holdfast.store.volumes.create(name, { size, write: 'all' })
+      mkdirSync(join(scratch, name))
+      results.waits.push(await measureWaits(join(scratch, name), name, (path) => holdfast.sessions(path)))
+    }
     if (chosen.has('wide')) await measureWide(holdfast, results)
   } finally {
     // A late failure must not cost the figures before it.
-    if (Object.keys(results.peaksMiB).length > 0) process.stdout.write(report(results))
+    if (Object.keys(results.peaksMiB).length + results.waits.length > 0) process.stdout.write(report(results))
   }
   const fio = execFileSync('fio', ['--version'], { encoding: 'utf8' }).trim()
   const plan = { size, seconds, warmSeconds, rounds, fio, ceph: withCeph ? cephVersion() : undefined }

@@ -1,6 +1,8 @@
 /** The fio jobs of the volume benchmark, and the NBD gateway that they run against. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { pause } from '../lib/figures.ts'
 import type { RbdImage } from '../peers/ceph.ts'
 import { endProcess, outputOf, peakMebibytes, stopAtEnd } from '../lib/processes.ts'
 
@@ -12,8 +14,6 @@ export interface Job {
   readonly unit: 'MB/s' | 'IOPS'
   /** The least ratio of Holdfast's rate to that of RBD. */
   readonly goal: number
-  /** The least ratio to the rate of release 0.3. */
-  readonly must: number
   /** A job that leaves unflushed writes gets no warm-up, because those would be stored in the measured time. */
   readonly warmsUp: boolean
 }
@@ -25,21 +25,19 @@ export const randomWrites: readonly string[] = ['--rw=randwrite', ...random]
 export type JobName = 'write' | 'read' | 'random-write' | 'flush' | 'random-read'
 
 export const jobs: Readonly<Record<JobName, Job>> = {
-  write: { args: ['--rw=write', ...sequential, '--end_fsync=1'], unit: 'MB/s', goal: 1, must: 1, warmsUp: false },
-  read: { args: ['--rw=read', ...sequential], unit: 'MB/s', goal: 0.8, must: 1.5, warmsUp: true },
+  write: { args: ['--rw=write', ...sequential, '--end_fsync=1'], unit: 'MB/s', goal: 1, warmsUp: false },
+  read: { args: ['--rw=read', ...sequential], unit: 'MB/s', goal: 0.8, warmsUp: true },
   'random-write': {
     args: [...randomWrites, '--iodepth=32', '--end_fsync=1'],
     unit: 'IOPS',
     goal: 3,
-    must: 1,
     warmsUp: false,
   },
-  flush: { args: [...randomWrites, '--iodepth=1', '--fsync=1'], unit: 'IOPS', goal: 1, must: 1.5, warmsUp: true },
+  flush: { args: [...randomWrites, '--iodepth=1', '--fsync=1'], unit: 'IOPS', goal: 1, warmsUp: true },
   'random-read': {
     args: ['--rw=randread', ...random, '--iodepth=32'],
     unit: 'IOPS',
     goal: 1,
-    must: 1.5,
     warmsUp: true,
   },
 }
@@ -49,6 +47,8 @@ export interface FioFigures {
   readonly bytes: number
   /** Includes the final flush. */
   readonly seconds: number
+  /** The highest latency of a request. */
+  readonly longestSeconds: number
 }
 
 export function startFio(target: Target, args: readonly string[], stderr: 'inherit' | 'ignore'): ChildProcess {
@@ -63,14 +63,15 @@ export function startFio(target: Target, args: readonly string[], stderr: 'inher
 }
 
 export async function runFio(target: Target, args: readonly string[]): Promise<FioFigures> {
-  type Direction = { total_ios: number; io_bytes: number; runtime: number }
+  type Direction = { total_ios: number; io_bytes: number; runtime: number; lat_ns: { max: number } }
   const text = await outputOf(startFio(target, args, 'inherit'))
   // The engines print lines of their own before the report.
   const report = JSON.parse(text.slice(text.indexOf('{'))) as { jobs: [Record<'read' | 'write', Direction>] }
   const { read, write } = report.jobs[0]
   const done = write.total_ios > 0 ? write : read
   if (done.total_ios === 0) throw new Error(`fio ${args.join(' ')} completed no request`)
-  return { operations: done.total_ios, bytes: done.io_bytes, seconds: done.runtime / 1000 }
+  const times = { seconds: done.runtime / 1000, longestSeconds: done.lat_ns.max / 1e9 }
+  return { operations: done.total_ios, bytes: done.io_bytes, ...times }
 }
 
 export function runJob(target: Target, { args, warmsUp }: Job, seconds: number): Promise<FioFigures> {
@@ -80,19 +81,24 @@ export function runJob(target: Target, { args, warmsUp }: Job, seconds: number):
 
 export interface Gateway {
   readonly pid: number
+  readonly socket: string
   uri(volume: string): string
   target(volume: string): Target
   /** Sends SIGKILL, and resolves with the peak resident memory in MiB. */
   kill(): Promise<number>
 }
 
+const uriOf = (socket: string, name: string): string => `nbd+unix:///${name}?socket=${encodeURI(socket)}`
+const targetAt = (uri: string): Target => ({ fioArgs: ['--ioengine=nbd', `--uri=${uri}`], env: {} })
+
+/** `args` must make it listen on `socket`. */
 export async function startGateway(
   program: string,
   cluster: string,
   socket: string,
-  args: readonly string[] = [],
+  args: readonly string[],
 ): Promise<Gateway> {
-  const child = spawn(program, ['nbd', '--dir', cluster, '--socket', socket, ...args], {
+  const child = spawn(program, ['nbd', '--dir', cluster, ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   stopAtEnd(() => endProcess(child, 'SIGKILL'))
@@ -106,11 +112,11 @@ export async function startGateway(
     child.once('close', () => reject(ended()))
   })
   const pid = child.pid as number
-  const uri = (volume: string): string => `nbd+unix:///${volume}?socket=${encodeURI(socket)}`
   return {
     pid,
-    uri,
-    target: (volume) => ({ fioArgs: ['--ioengine=nbd', `--uri=${uri(volume)}`], env: {} }),
+    socket,
+    uri: (volume) => uriOf(socket, volume),
+    target: (volume) => targetAt(uriOf(socket, volume)),
     kill: async () => {
       const peakMiB = peakMebibytes(pid)
       if (peakMiB === 0) throw ended()
@@ -118,4 +124,21 @@ export async function startGateway(
       return peakMiB
     },
   }
+}
+
+export interface Relay {
+  readonly target: Target
+  stop(): Promise<void>
+}
+
+/** A qemu-nbd between fio and the gateway, with the options of deploy/holdfast-volume-unit. */
+export async function startRelay(gateway: Gateway, exportName: string, socket: string): Promise<Relay> {
+  const image = `driver=nbd,path=${gateway.socket},export=${exportName},reconnect-delay=120`
+  const args = ['--persistent', '--socket', socket, '--cache', 'none', '--discard', 'unmap', '--image-opts', image]
+  const child = spawn('qemu-nbd', args, { stdio: ['ignore', 'ignore', 'inherit'] })
+  stopAtEnd(() => endProcess(child, 'SIGKILL'))
+  for (; !existsSync(socket); await pause(20)) {
+    if (child.exitCode !== null) throw new Error(`qemu-nbd ended with ${child.exitCode}`)
+  }
+  return { target: targetAt(uriOf(socket, '')), stop: () => endProcess(child, 'SIGTERM') }
 }

@@ -12,6 +12,7 @@ const sessions: Finder = { by: 'test', file: 'test/sdk/volumes/sessions/sessions
 const gateways: Finder = { by: 'test', file: 'test/main/nbd/sessions.test.js' }
 
 const session = 'sdk/volumes/sessions/session.js'
+const nbd = 'gateway/nbd/server.js'
 const keeper = 'sdk/volumes/sessions/keeper.js'
 const roles = 'sdk/volumes/sessions/roles.js'
 const silence = 'sdk/volumes/sessions/silence.js'
@@ -146,6 +147,15 @@ export const volumes: readonly Mutant[] = [
   mutant('session rule 7: a dead session is forgotten at a restart', 'gateway/nbd/attachments.js', gateways, [
     'this.#dead.set(name, shared);',
     '',
+  ]),
+  mutant('session rule 7: a remote client relies on the spool', nbd, gateways, ['connection.isRemote ||', '']),
+  mutant('session rule 7: a write is answered without a spool', nbd, gateways, [
+    'lacksSpool === true',
+    'lacksSpool === 0',
+  ]),
+  mutant('session rule 8: a waiting standby keeps a dead holder', silence, sessions, [
+    'records.head.attachment?.session?.isClean',
+    'true',
   ]),
   mutant('session rule 8: a session that writes still counts as clean', session, sessions, [
     'volume.fence?.attachment?.session?.isClean',

@@ -95,6 +95,10 @@ export const nbdOptions = table(
   },
   text('sessions', 'DIR', 'serve the sessions of `volume attach` instead, with their sockets and spools in DIR'),
   flag('write-through', 'answer a write only when it is durable'),
+  flag(
+    'write-back',
+    'do not write through for remote clients or without a spool; faster, but stop clients before a --take-over',
+  ),
   flag('read-only', 'refuse all writes'),
   localDisk,
   file('tls-cert', 'require TLS with this certificate, which is reloaded when the file changes'),

@@ -38,8 +38,9 @@ export function afterSighting(before: Watched | undefined, now: Sighting, elapse
   }
 }
 
-/** The first four are kinds of silent clients. Only one in write-back mode without a session may have lost writes. */
-type Stall = 'session' | 'plain-session' | 'write-back' | 'write-through' | 'quota' | 'space' | 'nodes' | 'abandoned'
+/** Kinds of silent clients. Only one in write-back mode without a session may have lost writes. */
+type Silent = 'session' | 'migration' | 'plain-session' | 'write-back' | 'write-through'
+type Stall = Silent | 'quota' | 'space' | 'nodes' | 'abandoned'
 
 const obstacles: Readonly<Record<string, Stall>> = {
   QUOTA_EXCEEDED: 'quota',
@@ -54,6 +55,7 @@ function stallOf({ name, attachment, fence, predatesRestore, silentMs, blockedMs
   // A killed export or drill leaves an attachment, and a restore brings back those that have ended since.
   if (predatesRestore || attachment.mode === 'read-only' || name.startsWith('holdfast-drill-')) return 'abandoned'
   if (attachment.session === undefined) return attachment.mode
+  if (attachment.standby !== undefined) return 'migration'
   return attachment.session.isPlain === true ? 'plain-session' : 'session'
 }
 
@@ -82,6 +84,7 @@ function adviceFor({ stall, machine, volumes, isNamed }: Group): string {
   const release = `"holdfast volume release ${name}"`
   const advice: Record<Stall, string> = {
     session: `run "sudo systemctl restart holdfast-volumes" on ${there}. If that machine has rebooted or is lost, start the guest or attach the volume again, on any machine. If it is no longer in use, run ${release}`,
+    migration: `a live migration waits for it, so run "sudo systemctl restart holdfast-volumes" on ${there}. If that machine has rebooted or is lost, run ${release}, and start the guest again on any machine`,
     'plain-session': `${restart}. If that machine has rebooted or is lost, stop the guest or mount, and run ${release}`,
     'write-back': `stop the guest or mount first, because it may have lost writes. Then run ${release}, and start the gateway and the guest again`,
     'write-through': `${restart}. If the volume is no longer in use, run ${release}`,

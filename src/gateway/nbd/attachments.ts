@@ -189,12 +189,17 @@ export class Attachments implements Exports {
     return shared
   }
 
-  async #attach({ name, readOnly, createdMs }: VolumeEntry): Promise<Shared> {
+  async #attach({ name, readOnly, createdMs, attachment }: VolumeEntry): Promise<Shared> {
     const mode = readOnly ? 'read-only' : this.#settings.mode
     const wanted = this.#settings.takeOver
     const takeOver = (typeof wanted === 'boolean' ? wanted : wanted.includes(name)) && !this.#attachedBefore.has(name)
     const volume = await this.#openVolume(name, mode, takeOver)
     if (takeOver) this.#attachedBefore.add(name)
+    // A reconnect has the same handshake as a new client, so only the operator knows which this is.
+    if (takeOver && attachment?.mode === 'write-back') {
+      const advice = 'if its guest or mount still ran at the takeover, stop it now: it may write wrong data'
+      this.#settings.log.warn('volume taken over without its spool', { volume: name, from: attachment.client, advice })
+    }
     this.#settings.log.info('volume attached', { volume: name, mode })
     return this.#share(volume, createdMs, mode)
   }
@@ -215,8 +220,8 @@ export class Attachments implements Exports {
       try {
         return await beginSession(volumes, name, spools.folders.folder(name), { ...settings, isPlain: true })
       } catch (error) {
-        if (!isStoreError(error) || (error.code !== 'INCOMPATIBLE_VERSION' && error.code !== 'NO_SPACE')) throw error
-        log.warn('volume has no spool, so a crash loses unflushed writes', { volume: name, reason: error.message })
+        if (!isStoreError(error) || error.code !== 'NO_SPACE') throw error
+        log.warn('volume has no spool', { volume: name, reason: error.message })
       }
     }
     return volumes.open(name, { mode, client, takeOver, signal })
@@ -255,6 +260,7 @@ export class Attachments implements Exports {
       volume,
       isReadOnly,
       size: volume.size,
+      lacksSpool: !(volume instanceof VolumeSession),
       get failure() {
         return shared.failure
       },

@@ -14,6 +14,8 @@ export interface Attachment extends ExportFacts {
   readonly volume: Pick<Volume, 'name' | 'read' | 'write' | 'trim' | 'flush' | 'extents'>
   /** Why the volume is unusable. */
   readonly failure: StoreError | undefined
+  /** A crash of the process would lose its unflushed writes. */
+  readonly lacksSpool?: boolean
 }
 
 export interface Lease {

@@ -17,6 +17,8 @@ export interface NbdSettings extends AttachSettings {
   readonly tls?: (() => NbdTls) | undefined
   /** Replaces the volumes by name. */
   readonly exports?: Exports | undefined
+  /** Writes through for a client that could outlive its spool, and reconnect to a volume without its writes. */
+  readonly guardsReconnects?: boolean | undefined
   readonly metrics?: Metrics | undefined
   readonly limits?: Partial<NbdLimits> | undefined
 }
@@ -24,6 +26,7 @@ export interface NbdSettings extends AttachSettings {
 interface Connection {
   readonly link: Link
   readonly log: Log
+  readonly isRemote: boolean
   transmission?: Transmission
 }
 
@@ -51,9 +54,9 @@ export class NbdServer {
     this.#attachments.resume()
   }
 
-  /** `stream` must allow half-open connections. `peer` names the client in the log. */
-  accept(stream: Duplex, peer: string): void {
-    const connection: Connection = { link: new Link(stream), log: this.#settings.log.with({ peer }) }
+  /** `stream` must allow half-open connections. `peer` names the client in the log. A remote one is on another machine. */
+  accept(stream: Duplex, peer: string, isRemote = false): void {
+    const connection: Connection = { link: new Link(stream), log: this.#settings.log.with({ peer }), isRemote }
     if (this.#stopping !== undefined) return connection.link.destroy()
     if (this.#connections.size >= this.#limits.connections) {
       return this.#drop(connection, `the gateway already has ${this.#limits.connections} connections`)
@@ -88,10 +91,13 @@ export class NbdServer {
     const { link, log } = connection
     const limits = this.#limits
     try {
-      const { tls, metrics } = this.#settings
+      const { tls, metrics, guardsReconnects = false } = this.#settings
       const agreement = await new Handshake(link, { attachments: this.#attachments, limits, log, tls }).run()
       if (agreement !== undefined) {
-        connection.transmission = new Transmission(link, agreement, { budget: this.#budget, limits, log, metrics })
+        const writesThrough =
+          guardsReconnects && (connection.isRemote || agreement.lease.attachment.lacksSpool === true)
+        const parts = { budget: this.#budget, limits, log, metrics, writesThrough }
+        connection.transmission = new Transmission(link, agreement, parts)
         try {
           await connection.transmission.run()
         } finally {

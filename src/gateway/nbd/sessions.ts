@@ -89,6 +89,8 @@ export class Sessions implements Exports, SessionControl {
       const kept = this.#kept.get(name)
       if (kept !== undefined) {
         await this.#untilSettled(kept.session, signal)
+        // It would wait for the other machine, which may be lost.
+        if (options.force && !options.incoming && kept.session.state === 'standby') kept.session.giveUp()
         if (kept.session.state !== 'dead') return { ...infoOf(kept), isNew: false }
         await this.#discard(kept.session, signal)
       }

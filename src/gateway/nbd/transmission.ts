@@ -45,6 +45,8 @@ export class MemoryBudget {
 }
 
 export interface TransmissionParts {
+  /** Every change is treated as if it had FUA. */
+  readonly writesThrough: boolean
   readonly budget: MemoryBudget
   readonly limits: NbdLimits
   readonly log: Log
@@ -188,7 +190,8 @@ export class Transmission {
       if (length > 0)
         await (payload === undefined ? volume.trim(offset, length, limits) : volume.write(offset, payload, limits))
       if (payload !== undefined) pieceMemory.giveBack(payload)
-      if (command === commands.flush || (flags & commandFlags.fua) !== 0) await volume.flush(limits)
+      if (command === commands.flush || (flags & commandFlags.fua) !== 0 || this.#parts.writesThrough)
+        await volume.flush(limits)
       if (payload !== undefined) metrics?.count('holdfast_nbd_written_bytes_total', length)
       this.#reply(cost, simpleReply(request, 0))
     } catch (error) {

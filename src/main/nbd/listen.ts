@@ -5,7 +5,7 @@ import { lstat, rm } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { setOnread } from '../../drivers/net/sockets.ts'
 import { pooledPacketBytesMin, takeBuffer } from '../../gateway/nbd/parser.ts'
-import { addressOf, type HostAndPort } from '../../model/address.ts'
+import { addressOf, type HostAndPort, isBeyondLoopback } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 
 export type NbdAddress = { readonly path: string } | HostAndPort
@@ -31,6 +31,11 @@ function poolPackets(socket: Socket): void {
     return socket.push(packet)
   }
   setOnread(socket, { buffer: () => buffer, callback })
+}
+
+/** A client on this machine uses a Unix socket, loopback, or the address that it connects to. */
+export function isRemote({ remoteAddress, localAddress }: Pick<Socket, 'remoteAddress' | 'localAddress'>): boolean {
+  return remoteAddress !== undefined && remoteAddress !== localAddress && isBeyondLoopback(addressOf(remoteAddress, 0))
 }
 
 /** A killed process leaves its socket file behind. Any other file, and a socket that answers, stay. */
@@ -68,14 +73,14 @@ async function bind(server: Server, address: NbdAddress): Promise<void> {
 export async function listenNbd(
   address: NbdAddress,
   scheme: 'nbd' | 'nbds' | 'control',
-  accept: (socket: Socket, peer: string) => void,
+  accept: (socket: Socket, peer: string, isRemote: boolean) => void,
 ): Promise<NbdListener> {
   // Keep-alive ends the connections of a machine that lost power, so that its volumes are detached.
   const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs }
   const server = createServer(settings, (socket) => {
     const { remoteAddress, remotePort } = socket
     if (scheme === 'nbd') poolPackets(socket)
-    accept(socket, remoteAddress === undefined ? 'local' : addressOf(remoteAddress, remotePort ?? 0))
+    accept(socket, remoteAddress === undefined ? 'local' : addressOf(remoteAddress, remotePort ?? 0), isRemote(socket))
   })
   await bind(server, address).catch((error: unknown) => {
     if (error instanceof StoreError) throw error

@@ -20,7 +20,7 @@ import { type Running, runService } from '../service/run.ts'
 import { type ServiceFlags, serviceSettings } from '../service/settings.ts'
 import { listenNbd, type NbdAddress, type NbdListener } from './listen.ts'
 import { answerControl, sessionPaths } from './sessions/control.ts'
-import { plainSpools } from './sessions/spool-place.ts'
+import { isAnyPort, plainSpools } from './sessions/spool-place.ts'
 
 const tlsFlags = '--tls-cert, --tls-key and --tls-client-ca'
 
@@ -31,6 +31,7 @@ export interface NbdFlags extends ServiceFlags {
   /** Empty: all volumes. */
   readonly takeOver?: readonly string[]
   readonly writeThrough?: boolean
+  readonly writeBack?: boolean
   readonly readOnly?: boolean
   readonly tlsClientCa?: string
   readonly allowPlainText?: boolean
@@ -75,7 +76,8 @@ function addressOf(flags: NbdFlags): NbdAddress {
   return address
 }
 
-function modeOf({ readOnly, writeThrough }: NbdFlags): AttachMode {
+function modeOf({ readOnly, writeThrough, writeBack }: NbdFlags): AttachMode {
+  if (writeBack && writeThrough) usage('give --write-back or --write-through, not both')
   if (readOnly && writeThrough) usage('give --read-only or --write-through, not both')
   return readOnly ? 'read-only' : writeThrough ? 'write-through' : 'write-back'
 }
@@ -124,8 +126,8 @@ async function listenWhile(
 ): Promise<readonly string[]> {
   const server = new NbdServer(settings)
   running.env.metrics.onScrape(() => server.samples())
-  const listener = await listenNbd(address, settings.tls ? 'nbds' : 'nbd', (socket, peer) =>
-    server.accept(socket, peer),
+  const listener = await listenNbd(address, settings.tls ? 'nbds' : 'nbd', (socket, peer, isRemote) =>
+    server.accept(socket, peer, isRemote),
   )
   let unflushed: readonly string[]
   try {
@@ -204,6 +206,7 @@ export async function runNbd(
         log,
         mode,
         takeOver,
+        guardsReconnects: !flags.writeBack && !isAnyPort(address),
         tls: tlsOf(running),
         metrics,
         tasks: env.tasks,

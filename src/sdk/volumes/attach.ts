@@ -71,15 +71,21 @@ export async function attach(
   })
 }
 
+interface AttachOptions extends Omit<LoadOptions, 'token' | 'isSession'> {
+  readonly sessionId?: string
+  readonly resumes?: boolean
+}
+
 /** Becomes the writer, with the attachment that `decide` returns. `decide` throws to refuse. */
 export async function attachAs(
   env: EngineEnv,
   name: string,
-  { resumes, ...options }: Omit<LoadOptions, 'token'> & { readonly resumes?: boolean },
+  { resumes, sessionId, ...options }: AttachOptions,
   signal: AbortSignal,
   decide: (now: VolumeRecords) => Attachment,
 ): Promise<OpenVolume> {
-  const token = randomToken(env)
+  const token = (sessionId ?? '') + randomToken(env)
+  const isSession = sessionId !== undefined
   let before: Head['attachment'] = null
   try {
     // The old writer is fenced before the listing, so that the listing has all of its commits.
@@ -88,7 +94,7 @@ export async function attachAs(
       before = now.head.attachment
       return { writer: token, attachment: decide(now) }
     })
-    return await env.buffer.whileOpening(() => load(env, records, { ...options, token }, signal))
+    return await env.buffer.whileOpening(() => load(env, records, { ...options, token, isSession }, signal))
   } catch (error) {
     if (resumes) throw error
     // This client wrote nothing. An earlier unclean end stays on record.

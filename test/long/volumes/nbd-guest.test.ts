@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { TestCluster } from '../../support/cluster.ts'
 import { attempt, crash, NbdGateways, run, systemPrograms } from '../../support/nbd-programs/gateways.ts'
-import { bootGuest, findGuestFiles, type GuestFiles } from '../../support/nbd-programs/guest.ts'
+import { bootGuest, findGuestFiles, type GuestFiles, guestNeeds } from '../../support/nbd-programs/guest.ts'
 import { type Running, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 
@@ -101,7 +101,6 @@ function describeGuest(files: GuestFiles): void {
 
 const found = await findGuestFiles()
 const programs = systemPrograms('qemu-system-x86_64', 'nbdcopy', 'mke2fs', 'e2fsck', 'dumpe2fs')
-requires(programs, { 'busybox-static and a kernel with ext4 built in': found !== undefined }).describe(
-  'real processes: ext4 on a volume, in a QEMU guest',
-  () => describeGuest(found as GuestFiles),
+requires(programs, guestNeeds(found)).describe('real processes: ext4 on a volume, in a QEMU guest', () =>
+  describeGuest(found as GuestFiles),
 )

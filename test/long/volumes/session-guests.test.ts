@@ -51,7 +51,7 @@ function describeGuests(files: GuestFiles): void {
 
   const nodesOf = (...servers: number[]): string[] => servers.flatMap((number) => [`m${number}`, `s${number}`])
 
-  for (const kind of ['kernel', 'virtio'] as const)
+  for (const kind of ['kernel', 'virtio'] as const) {
     it(`survives 50 crashes of the gateway under a ${kind} disk`, async () => {
       const [machine, guest] = await newWriter(kind, kind)
       for (let kill = 0; kill < 50; kill++) {
@@ -60,6 +60,18 @@ function describeGuests(files: GuestFiles): void {
       }
       await expectKept(machine, kind, guest)
     })
+
+    it(`finds wrong data under a ${kind} disk if the spool keeps nothing`, async () => {
+      const volume = `${kind}-control`
+      const [machine, guest] = await newWriter(volume, kind)
+      for (let kill = 0; kill < 8; kill++) {
+        await machine.crashWithUnflushedWrites(() => machine.emptySpool(volume))
+        await untilMoreSynced(guest, 1)
+      }
+      const verdict = await expectKept(machine, volume, guest).then(() => 'all kept', String)
+      expect(verdict).to.match(/expected Map.* to deeply equal Map|Filesystem still has errors/s)
+    })
+  }
 
   it("survives the loss of each server, and goes on elsewhere after the loss of the writer's machine", async () => {
     const [lost, first] = await newWriter('moved', 'kernel')

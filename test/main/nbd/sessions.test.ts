@@ -1,13 +1,18 @@
 /** Real gateways are killed under a writing client, which compares every answered write. */
 
+import { rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { openSpoolFolders } from '../../../src/drivers/fs/spool-folders.ts'
+import { NbdServer } from '../../../src/gateway/nbd/server.ts'
 import type { Store } from '../../../src/main/index.ts'
+import { isRemote, listenNbd } from '../../../src/main/nbd/listen.ts'
 import { gatewaySessions, sessionPaths } from '../../../src/main/nbd/sessions/control.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
 import { Client, cmd, errno, exportQuery, opt, rep, request } from '../../gateway/nbd/client.ts'
 import { TestCluster } from '../../support/cluster.ts'
+import { recordingLog } from '../../support/fakes/recording-log.ts'
 import { crash } from '../../support/nbd-programs/gateways.ts'
 import { codeOf } from '../../support/outcomes.ts'
 import { type Running, spawnCli, until } from '../../support/processes.ts'
@@ -146,6 +151,59 @@ describe('the sessions of holdfast nbd', function () {
     expect(await (await attached(path, 'plain')).read(0, 4)).to.equal('next')
   })
 
+  it('writes through if it can have no spool, so that --take-over loses nothing (session rule 7)', async () => {
+    await create('bare')
+    const path = inDirectory('bare.sock')
+    writeFileSync(`${path}.spool`, '')
+    const again = (): Promise<Running> => start('--socket', path, '--take-over')
+    await writeThroughKills(path, 'bare', await again(), again)
+  })
+
+  it('writes through only for a client on another machine, which outlives the spool (session rule 7)', async () => {
+    await create('far')
+    const path = inDirectory('far.sock')
+    const spools = { folders: openSpoolFolders(`${path}.spool`), machine: 'test' }
+    const usual = { volumes: store.volumes, log: recordingLog().log, client: 'test', takeOver: false, spools }
+    const server = new NbdServer({ ...usual, mode: 'write-back', guardsReconnects: true })
+    let remoteAddress: string | undefined
+    const listener = await listenNbd({ path }, 'nbd', (socket, peer) =>
+      server.accept(socket, peer, isRemote({ remoteAddress, localAddress: '192.0.2.1' })),
+    )
+    const isDurable: boolean[] = []
+    try {
+      for (remoteAddress of [
+        undefined,
+        '127.0.0.2',
+        '::1',
+        '::ffff:127.0.0.1',
+        '192.0.2.1',
+        '192.0.2.2',
+        '2001:db8::1',
+      ]) {
+        expect(await (await attached(path, 'far')).write(0, 'x')).to.equal(0)
+        isDurable.push(server.samples().find(({ name }) => name === 'holdfast_nbd_unflushed_bytes')?.value === 0)
+      }
+    } finally {
+      await server.stop().finally(() => listener.close())
+    }
+    expect(isDurable).to.deep.equal([false, false, false, false, false, true, true])
+  })
+
+  it('warns when it takes over a volume whose spool is gone, and only then (session rule 7)', async () => {
+    await create('gone')
+    const path = inDirectory('gone.sock')
+    const outputs: string[] = []
+    for (const isGone of [false, false, true]) {
+      if (isGone) rmSync(`${path}.spool`, { recursive: true })
+      const gateway = await start('--socket', path, '--take-over')
+      expect(await (await attached(path, 'gone')).write(0, 'x')).to.equal(0)
+      await until('the log', () => /volume attached|session resumed/.test(gateway.output()))
+      await crash(gateway)
+      outputs.push(gateway.output())
+    }
+    expect(outputs.map((output) => output.includes('taken over without its spool'))).to.deep.equal([false, false, true])
+  })
+
   it('migrates a volume between two gateways, and reports the writes that a forced attach has cost', async () => {
     await create('moved')
     const [here, there] = await Promise.all(
@@ -167,5 +225,8 @@ describe('the sessions of holdfast nbd', function () {
     await here.control.begin('moved', { force: true })
     expect((await target.call(cmd.flush)).error).to.equal(errno.EIO)
     expect((await there.control.end('moved'))?.loss).to.contain('taken over')
+    const standby = await there.control.begin('moved', { incoming: true })
+    expect(standby.state).to.equal('standby')
+    expect(await there.control.begin('moved', { force: true })).to.include({ isNew: true, state: 'active' })
   })
 })

@@ -19,6 +19,7 @@ describe('the start of holdfast nbd', () => {
     ['--tls-cert a --tls-key b', 'TLS needs all of'],
     ['--listen 127.0.0.1:0 --socket s', 'not both'],
     ['--read-only --write-through', 'not both'],
+    ['--write-back --write-through', 'not both'],
   ] as const) {
     it(`refuses ${flags}`, async () => {
       // The timeout is checked last. If a check is missing, the command still opens no port and calls no cluster.

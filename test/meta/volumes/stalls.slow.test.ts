@@ -4,8 +4,10 @@ import { expect } from 'chai'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import type { OpenVolumeOptions } from '../../../src/sdk/api/volume-types.ts'
+import { beginSession } from '../../../src/sdk/volumes/sessions/begin.ts'
 import { AlertSite } from '../../../src/sim/alerts/site.ts'
 import { Servers } from '../../../src/sim/claims/servers.ts'
+import { SimSpoolFolder } from '../../../src/sim/clients/spool-folder.ts'
 import { turns } from '../../../tools/turns.ts'
 
 const minute = 60_000
@@ -69,6 +71,29 @@ describe('a stalled volume', () => {
       )
       expect(await store.volumes.release('vm1').catch(String)).to.include('was not silent')
       await live.flush()
+    }))
+
+  it('names the dead writer of a migration, and ends by its advice', () =>
+    run(1, async (site, store) => {
+      const begin = (machine: string): ReturnType<typeof beginSession> =>
+        beginSession(store.volumes, 'vm1', new SimSpoolFolder(), {
+          client: machine,
+          machine,
+          replaces: 'silent',
+          incoming: true,
+        })
+      const [source, target] = [await begin('hv1'), await begin('hv2')]
+      await source.write(0, block)
+      await source.close()
+      const waiting = target.read(0, 1).catch(String)
+      await site.sleep(75_000)
+      expect((await findings(store)).join()).to.match(
+        /machine hv1 is stalled.*migration.*"holdfast volume release vm1"/,
+      )
+      expect(await store.volumes.release('vm1')).to.equal(true)
+      expect(await waiting).to.include('can no longer use it')
+      await site.sleep(6000)
+      expect(await findings(store)).to.eql([])
     }))
 
   it('is reported while a quota refuses its writes, although its client is alive', () =>

@@ -1,7 +1,7 @@
 /** The part of a machine that uses volumes: a gateway with sessions, and guests that write to them. */
 
 import { once } from 'node:events'
-import { mkdtempSync } from 'node:fs'
+import { mkdtempSync, readdirSync, truncateSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { gatewaySessions, sessionPaths } from '../../../src/main/nbd/sessions/control.ts'
@@ -47,7 +47,7 @@ export class SessionMachine {
   #gateway: Running | undefined
   /** A guest reaches only TCP ports of the host. */
   readonly #port = createServer({ noDelay: true }, (guest) => {
-    const gateway = connect(sessionPaths(this.#dir).nbdSocket)
+    const gateway = connect(this.socket)
     for (const [from, to] of [[guest, gateway] as const, [gateway, guest] as const])
       from
         .on('error', () => undefined)
@@ -61,6 +61,10 @@ export class SessionMachine {
     this.sessions = gatewaySessions(this.#dir)
   }
 
+  get socket(): string {
+    return sessionPaths(this.#dir).nbdSocket
+  }
+
   async startGateway(): Promise<void> {
     this.#gateway = spawnCli(['nbd', '--sessions', this.#dir, '--meta', this.#cluster.meta.join(',')])
     await until('the gateway answers', () => this.sessions.list())
@@ -70,11 +74,18 @@ export class SessionMachine {
     if (this.#gateway !== undefined) await crash(this.#gateway)
   }
 
-  /** Kills the gateway while it has answered writes that are not durable, and starts it again. */
-  async crashWithUnflushedWrites(): Promise<void> {
+  /** Kills the gateway while it has answered writes that are not durable, and starts it again. `between` runs while none does. */
+  async crashWithUnflushedWrites(between?: () => void): Promise<void> {
     await until('an unflushed write', async () => (await this.sessions.list()).some((one) => one.spooledBytes > 0))
     await this.killGateway()
+    between?.()
     await this.startGateway()
+  }
+
+  /** Leaves the spool as if no write had been appended. The session then resumes without those writes. */
+  emptySpool(volume: string): void {
+    const folder = join(sessionPaths(this.#dir).spools, volume)
+    for (const name of readdirSync(folder)) if (name !== 'state') truncateSync(join(folder, name))
   }
 
   /** Begins a session, and boots a guest that writes files to it without end. */
@@ -92,7 +103,7 @@ export class SessionMachine {
       },
       virtio: {
         script: mount('/dev/vda'),
-        disks: [`file=nbd+unix:///${exportName}?socket=${sessionPaths(this.#dir).nbdSocket},file.${patience}`],
+        disks: [`file=nbd+unix:///${exportName}?socket=${this.socket},file.${patience}`],
       },
     }
     const guest = await startGuest(files, mkdtempSync(`${this.#dir}-guest-`), plans[kind])

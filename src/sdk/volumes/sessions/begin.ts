@@ -12,9 +12,9 @@ import { changeHead, checkReady, randomToken, readRecords, type VolumeRecords } 
 import type { OpenVolume } from '../open-volume.ts'
 import { noRetry, retryOutages } from '../outages.ts'
 import { engineOf } from '../volumes.ts'
-import { newStandby, without } from './roles.ts'
+import { isHolder, newStandby, without } from './roles.ts'
 import { type SessionSettings, VolumeSession } from './session.ts'
-import { holderSign, standbySign, watchSilence } from './silence.ts'
+import { attachmentSign, standbySign, watchSilence } from './silence.ts'
 import { Spool, type SpoolLimits } from './spool.ts'
 
 const cleanupMs = 2_000
@@ -23,7 +23,7 @@ export interface BeginOptions extends SessionSettings {
   readonly machine: string
   /** Which other session it replaces. `silent` is only for a new user, to whom lost writes are a power cut. */
   readonly replaces: 'none' | 'silent' | 'any'
-  /** As in the head. */
+  /** As in the head. Such a session needs no cluster version. */
   readonly isPlain?: boolean | undefined
   /** Joins the present session, if there is one. */
   readonly incoming?: boolean | undefined
@@ -50,7 +50,7 @@ async function watchOthers(
 ): Promise<(now: VolumeRecords) => boolean> {
   if (replaces === 'any') return () => true
   if (replaces === 'none' || found.head.attachment?.session === undefined) return watchWriter(env, found, signal)
-  return watchSilence(env, found, (now) => holderSign(now) + standbySign(now), signal)
+  return watchSilence(env, found, attachmentSign, signal)
 }
 
 async function claim(
@@ -61,11 +61,12 @@ async function claim(
   signal: AbortSignal,
 ): Promise<Claim> {
   const { client, machine, replaces } = options
+  const isNamed = await env.objects.reaches(sessionsVersion, signal)
   // An earlier try may have taken effect.
-  const isOwn = ({ head }: VolumeRecords): boolean => head.attachment?.session?.id === id
+  const isOwn = ({ head }: VolumeRecords): boolean => isHolder(head, id)
   const mayReplace = isOwn(found) ? isOwn : await watchOthers(env, found, options, signal)
   let records = found
-  const volume = await attachAs(env, found.name, { mode: 'write-back', isSession: true }, signal, (now) => {
+  const volume = await attachAs(env, found.name, { mode: 'write-back', sessionId: id }, signal, (now) => {
     const before = now.head.attachment
     if (before !== null && !mayReplace(now)) {
       const flag = replaces === 'none' ? '--take-over' : '--force'
@@ -73,7 +74,7 @@ async function claim(
     }
     records = now
     const session = { id, machine, ...(options.isPlain && { isPlain: true }) }
-    return { client, mode: 'write-back', sinceMs: env.clock.wallMs(), session }
+    return { client, mode: 'write-back', sinceMs: env.clock.wallMs(), ...(isNamed && { session }) }
   })
   return { records, volume }
 }
@@ -118,7 +119,7 @@ export async function beginSession(
   let mayBeNamed = false
   let volume: OpenVolume | undefined
   const attempt = async (signal: AbortSignal): Promise<Claim> => {
-    if (!(await env.objects.reaches(sessionsVersion, signal))) {
+    if (!options.isPlain && !(await env.objects.reaches(sessionsVersion, signal))) {
       const needs = `a session of a volume needs cluster version ${sessionsVersion}`
       throw new StoreError('INCOMPATIBLE_VERSION', `${needs}: update all machines, and run \`holdfast upgrade\``)
     }

@@ -124,7 +124,7 @@ export class Keeper {
   #open(found: VolumeRecords, signal: AbortSignal): Promise<OpenVolume> {
     const { env, name, client, spool } = this.#parts
     if (found.head.readOnly) return load(env, found, { mode: 'read-only', token: undefined }, signal)
-    return attachAs(env, name, { mode: 'write-back', isSession: true, resumes: true }, signal, (now) => {
+    return attachAs(env, name, { mode: 'write-back', sessionId: spool.state.id, resumes: true }, signal, (now) => {
       const { attachment } = now.head
       if (attachment !== null && roleOf(now, spool) === 'holder') return { ...attachment, client }
       throw new StoreError('CHANGED', `volume ${name} changed while its session was resumed`)
@@ -194,21 +194,21 @@ export class Keeper {
       })
       this.#beatMs = env.clock.monotonicMs()
     }
-    if (isAsking && wasAsking && found.head.attachment?.session?.isClean) this.#watchHolder(found, signal)
+    if (found.head.attachment?.session?.isClean) this.#watchHolder(found, signal)
     await sleep(env.clock, migrationMs, signal)
   }
 
   /** Takes the volume back from a silent holder that has taken no write, such as the target of a failed migration. */
   #watchHolder(found: VolumeRecords, signal: AbortSignal): void {
     if (this.#watch !== undefined) return
-    const { env, name, spool, gate } = this.#parts
+    const { env, name, spool } = this.#parts
     const watch = new Scope(env.clock, { signal }, `volume ${name}`)
     this.#watch = watch
     const takeBack = async (): Promise<void> => {
       const isSilent = await watchSilence(env, found, holderSign, watch.signal)
       await changeHead(env, name, watch.signal, (now) => {
         const { attachment } = now.head
-        const may = gate.isAwaited && isSilent(now) && attachment?.session?.isClean && roleOf(now, spool) === 'standby'
+        const may = isSilent(now) && attachment?.session?.isClean && roleOf(now, spool) === 'standby'
         return may ? swapped(attachment, randomToken(env)) : undefined
       })
     }

@@ -3,14 +3,14 @@
 import { attachedError } from '../attach.ts'
 import { changeHead, checkReady, randomToken, readRecords } from '../heads.ts'
 import type { VolumeEnv } from '../object-port.ts'
-import { holderSign, standbySign, watchSilence } from './silence.ts'
+import { attachmentSign, watchSilence } from './silence.ts'
 
 /** Resolves to false if the volume was not attached. */
 export async function releaseVolume(env: VolumeEnv, name: string, signal: AbortSignal): Promise<boolean> {
   const found = await readRecords(env, name, signal)
   checkReady(found)
   if (found.head.attachment === null) return false
-  const isSilent = await watchSilence(env, found, (now) => holderSign(now) + standbySign(now), signal)
+  const isSilent = await watchSilence(env, found, attachmentSign, signal)
   // The new token fences the client for good.
   const writer = randomToken(env)
   await changeHead(env, name, signal, (now) => {

@@ -7,6 +7,13 @@ import type { Death, Spool } from './spool.ts'
 
 export type Role = 'holder' | 'standby'
 
+/** Below cluster version 7 a head has no field for a session, so the writer's token starts with its id. */
+export function isHolder({ attachment, writer }: Head, id: string): boolean {
+  return (
+    attachment !== null && (attachment.session === undefined ? writer.startsWith(id) : attachment.session.id === id)
+  )
+}
+
 /** What the records say of a session, or why it cannot go on. */
 export function roleOf(records: VolumeRecords | undefined, { state, isEmpty, isTaken }: Spool): Role | Death {
   if (isTaken) return { reason: 'was taken over by another process on this machine', hasLoss: !isEmpty }
@@ -17,7 +24,7 @@ export function roleOf(records: VolumeRecords | undefined, { state, isEmpty, isT
   if (readOnly) return 'holder'
   const restored = { reason: 'was restored to an earlier state', hasLoss: true }
   if (records.fence.commits < state.commits || records.head.size < state.size) return restored
-  if (attachment?.session?.id === state.id) return 'holder'
+  if (isHolder(records.head, state.id)) return 'holder'
   // A session empties its spool before it hands the volume over.
   if (attachment?.standby?.id === state.id) return isEmpty ? 'standby' : restored
   return { reason: `was taken over${attachment ? ` by ${quote(attachment.client)}` : ''}`, hasLoss: !isEmpty }
@@ -36,11 +43,12 @@ export function swapped(attachment: Attachment | null, writer: string): Partial<
 }
 
 /** Removes the session `id`. The other session of a migration gets the volume, unless writes that it relies on are lost. */
-export function without({ attachment }: Head, id: string, hasLoss: boolean, writer: string): Partial<Head> | undefined {
+export function without(head: Head, id: string, hasLoss: boolean, writer: string): Partial<Head> | undefined {
+  const { attachment } = head
   if (attachment === null) return undefined
   const { standby, ...alone } = attachment
   if (standby?.id === id) return { attachment: alone }
-  if (attachment.session?.id !== id) return undefined
+  if (!isHolder(head, id)) return undefined
   if (hasLoss) return { writer, attachment: null }
   // The writer stays, so that it can free space.
   if (standby === undefined) return { attachment: null }

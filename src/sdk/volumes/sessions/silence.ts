@@ -16,6 +16,9 @@ export type SignOfLife = (records: VolumeRecords) => string
 
 export const holderSign: SignOfLife = ({ head, fence }) => `${head.writer} ${fence.commits}`
 export const standbySign: SignOfLife = ({ head }) => JSON.stringify(head.attachment?.standby ?? null)
+/** A standby counts only while it can take the volume back. Otherwise it would keep a dead holder there without end. */
+export const attachmentSign: SignOfLife = (records) =>
+  holderSign(records) + (records.head.attachment?.session?.isClean ? standbySign(records) : '')
 
 /** Resolves at the first change of `sign`, or after the silence. Returns a test of whether the silence still lasts. */
 export async function watchSilence(

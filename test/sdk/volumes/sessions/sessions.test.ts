@@ -12,6 +12,25 @@ describe('volumes: the end of a session', () => {
       expect(await started(rig).catch(({ message }: Error) => message)).to.contain('holdfast upgrade')
     }))
 
+  it('comes to a plain one below cluster version 7 only by a takeover, and no new field is stored (session rule 7)', () =>
+    simulate(async (rig) => {
+      rig.store.clusterVersion = 6
+      const [a, b] = [new Machine(rig, 'a'), new Machine(rig, 'b')]
+      await a.client.volumes.create('v', { size: volumeBytes })
+      await (await a.begin({ isPlain: true, replaces: 'none' })).write(0, filled(10, 1))
+      await a.restart().write(5, filled(10, 2))
+      expect(await runsIn(a.restart())).to.deep.equal(['0+5=1', '5+10=2'])
+      expect((await a.client.volumes.info('v')).attachment?.session ?? null).to.equal(null)
+      const next = await b.begin({ isPlain: true, replaces: 'any' })
+      expect(await codeOf(a.restart().read(0, 1))).to.equal('FENCED')
+      await next.write(0, filled(20, 3))
+      rig.store.clusterVersion = 7
+      const resumed = b.restart()
+      expect(await runsIn(resumed)).to.deep.equal(['0+20=3'])
+      await resumed.detach()
+      expect((await a.client.volumes.info('v')).attachment).to.equal(null)
+    }))
+
   it('does not come while it is idle, or while it waits for its data (session rule 5)', () =>
     simulate(async (rig) => {
       const { a, b, session } = await started(rig)
@@ -160,6 +179,32 @@ describe('volumes: live migration', () => {
       await rig.sleep(120_000)
       b.restart()
       expect(await found).to.deep.equal(['0+10=1'])
+    }))
+
+  for (const step of ['release', 'attach']) {
+    it(`lets ${step} end the wait for a dead writer, although the other session lives (session rule 8)`, () =>
+      simulate(async (rig) => {
+        const { a, b, session: source } = await started(rig)
+        const target = await b.begin({ incoming: true })
+        await store(source, 0, 10, 1)
+        const third = new Machine(rig, 'c')
+        expect(await codeOf(third.client.volumes.release('v'))).to.equal('CONDITION_FAILED')
+        a.client.crash()
+        const waiting = codeOf(target.read(0, 1))
+        if (step === 'release') expect(await third.client.volumes.release('v')).to.equal(true)
+        expect(await runsIn(await third.begin())).to.deep.equal(['0+10=1'])
+        expect(await waiting).to.equal('FENCED')
+      }))
+  }
+
+  it('returns the volume to an idle source from a dead target that has not written (session rule 8)', () =>
+    simulate(async (rig) => {
+      const { b, session: source } = await started(rig)
+      await (await b.begin({ incoming: true })).read(0, 1)
+      b.client.crash()
+      const released = codeOf(rig.client().volumes.release('v'))
+      await rig.sleep(20_000)
+      expect([source.state, await released]).to.deep.equal(['active', 'CONDITION_FAILED'])
     }))
 
   it('takes a third session only in place of a silent target', () =>

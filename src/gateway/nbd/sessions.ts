@@ -45,6 +45,17 @@ function exportNameOf({ name, identity }: VolumeSession): string {
   return `${name}/${identity.id}`
 }
 
+/** Throws NOT_FOUND for a name that no session can have. */
+function volumeOf(exportName: string): string {
+  const [, volume = ''] = /^(.*)\/[\da-f]{16}$/.exec(exportName) ?? []
+  try {
+    checkVolumeName(volume)
+    return volume
+  } catch {
+    throw new StoreError('NOT_FOUND', 'this gateway serves only the exports that `holdfast volume attach` prints')
+  }
+}
+
 function infoOf({ session, connections }: Kept): SessionInfo {
   const { name: volume, identity, size, state, spooledBytes } = session
   const { id, isReadOnly } = identity
@@ -89,8 +100,8 @@ export class Sessions implements Exports, SessionControl {
       const kept = this.#kept.get(name)
       if (kept !== undefined) {
         await this.#untilSettled(kept.session, signal)
-        // It would wait for the other machine, which may be lost.
-        if (options.force && !options.incoming && kept.session.state === 'standby') kept.session.giveUp()
+        if (!options.incoming && kept.session.failure === undefined)
+          await kept.session.standAlone(options.force === true, signal)
         if (kept.session.state !== 'dead') return { ...infoOf(kept), isNew: false }
         await this.#discard(kept.session, signal)
       }
@@ -176,11 +187,7 @@ export class Sessions implements Exports, SessionControl {
   }
 
   #find(name: string): { readonly kept?: Kept; readonly attachment: Attachment } {
-    const [, volume] = /^([\w.@-]+)\/[\da-f]{16}$/.exec(name) ?? []
-    if (volume === undefined) {
-      throw new StoreError('NOT_FOUND', 'this gateway serves only the exports that `holdfast volume attach` prints')
-    }
-    const kept = this.#kept.get(volume)
+    const kept = this.#kept.get(volumeOf(name))
     if (kept === undefined || exportNameOf(kept.session) !== name) return { attachment: endedExport(name) }
     const { session } = kept
     const attachment = {

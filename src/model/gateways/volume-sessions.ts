@@ -51,7 +51,7 @@ export interface EndedSession {
 export interface SessionControl {
   /**
    * Returns this machine's session of the volume, and begins one if there is none or it is dead. Rejects with
-   * CONDITION_FAILED and the reason `attached` if another client is alive, and with INCOMPATIBLE_VERSION below version 7.
+   * CONDITION_FAILED and the reason `attached` if another client is alive or a migration shares it, and with INCOMPATIBLE_VERSION below version 7.
    */
   begin(volume: string, options?: BeginSessionOptions): Promise<SessionInfo & { readonly isNew: boolean }>
   /** Flushes, frees the volume and forgets the session. Null if this machine has none. If it rejects, the session stays. */

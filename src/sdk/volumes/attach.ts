@@ -127,7 +127,7 @@ export async function load(
   const scope = new Scope(env.clock, {}, `volume ${name}`)
   const stopListening = onAbort(signal, () => scope.abort(abortReason(signal)))
   const state = new VolumeState(env, name, head, scope.signal)
-  const retry = head.state === 'creating' ? noRetry : retryOutages(env, name)
+  const retry = head.state === 'creating' ? noRetry : retryOutages(env, name, isSession)
   let isLoaded = false
   try {
     const writer = token === undefined ? undefined : { token, fence: new Fence(env, records, token, scope, retry) }

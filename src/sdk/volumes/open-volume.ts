@@ -118,6 +118,11 @@ export class OpenVolume implements Volume {
     return this.#parts.state.signal.aborted
   }
 
+  /** The error that some work is waiting out. */
+  get trouble(): StoreError | undefined {
+    return this.#parts.retry.trouble?.()
+  }
+
   /** A snapshot has none. */
   get fence(): Fence | undefined {
     return this.#parts.writer?.fence

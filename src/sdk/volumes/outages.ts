@@ -10,7 +10,12 @@ export interface Retry {
   <T>(work: () => Promise<T>, signal: AbortSignal): Promise<T>
   /** The code of the error for which some work is being repeated. */
   readonly waitsFor?: () => ErrorCode | undefined
+  /** That error itself. */
+  readonly trouble?: () => StoreError | undefined
 }
+
+/** A right clock, a new key or a new CA ends these. Only a session outlives the restart that those may need. */
+const accessCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['UNAUTHENTICATED', 'TLS_FAILED'])
 
 const warnEveryMs = 30_000
 /** Longer than the client's own retries. An attempt that has run for this long is a large merge that makes progress. */
@@ -28,11 +33,18 @@ export function isFull(error: unknown): error is StoreError & { code: 'QUOTA_EXC
 /** For operations that a user waits for. They fail after the client's own retries. */
 export const noRetry: Retry = (work) => work()
 
-export function retryOutages({ clock, entropy, log }: VolumeEnv, volume: string): Retry {
+export function retryOutages({ clock, entropy, log }: VolumeEnv, volume: string, isSession = false): Retry {
   let warnedMs = Number.NEGATIVE_INFINITY
-  const failures = new Map<Backoff, { readonly code: ErrorCode; readonly atMs: number }>()
-  const waitsFor = (): ErrorCode | undefined =>
-    [...failures.values()].find(({ atMs }) => clock.monotonicMs() - atMs < failureLastsMs)?.code
+  const failures = new Map<Backoff, { readonly failure: StoreError; readonly atMs: number }>()
+  const trouble = (): StoreError | undefined =>
+    [...failures.values()].find(({ atMs }) => clock.monotonicMs() - atMs < failureLastsMs)?.failure
+  const waitsFor = (): ErrorCode | undefined => {
+    const code = trouble()?.code
+    // With a time to retry, the nodes that have space are only away.
+    return code === 'NO_SPACE' ? 'NO_PLACEMENT' : code
+  }
+  const mayPass = (failure: StoreError): boolean =>
+    failure.retryable ? failure.code !== 'CORRUPT' && !isFull(failure) : isSession && accessCodes.has(failure.code)
   const retry: Retry = async (work, signal) => {
     let backoff: Backoff | undefined
     let awaySinceMs: number | undefined
@@ -46,15 +58,13 @@ export function retryOutages({ clock, entropy, log }: VolumeEnv, volume: string)
           if (failure.details.reason === 'replicas-away') {
             awaySinceMs ??= clock.monotonicMs()
             if (clock.monotonicMs() - awaySinceMs >= replicasAwayMs) throw failure
-          } else if (!failure.retryable || failure.code === 'CORRUPT' || isFull(failure)) throw failure
+          } else if (!mayPass(failure)) throw failure
           if (clock.monotonicMs() - warnedMs >= warnEveryMs) {
             warnedMs = clock.monotonicMs()
             log.warn('volume waits for the cluster', { volume, reason: failure.message })
           }
           backoff ??= new Backoff({ firstMs: 100, maxMs: 2_000 })
-          // With a time to retry, the nodes that have space are only away.
-          const code = failure.code === 'NO_SPACE' ? 'NO_PLACEMENT' : failure.code
-          failures.set(backoff, { code, atMs: clock.monotonicMs() })
+          failures.set(backoff, { failure, atMs: clock.monotonicMs() })
           await sleep(clock, backoff.next(entropy.unit()), signal)
         }
       }
@@ -62,5 +72,5 @@ export function retryOutages({ clock, entropy, log }: VolumeEnv, volume: string)
       if (backoff !== undefined) failures.delete(backoff)
     }
   }
-  return Object.assign(retry, { waitsFor })
+  return Object.assign(retry, { waitsFor, trouble })
 }

@@ -7,14 +7,17 @@
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import { Mutex } from '../../../base/async/mutex.ts'
+import type { Head } from '../../../core/volume/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { SessionInfo } from '../../../model/gateways/volume-sessions.ts'
+import { quote } from '../../../model/names.ts'
 import type { AttachMode } from '../../../model/volumes.ts'
 import type { CallLimits } from '../../api/call-limits.ts'
 import type { Volume, VolumeExtent } from '../../api/volume-types.ts'
 import { within, withSignal } from '../../call/scope.ts'
+import { attachedError } from '../attach.ts'
 import type { EngineEnv } from '../engine/state.ts'
-import { changeHead, hasCode, randomToken } from '../heads.ts'
+import { changeHead, hasCode, randomToken, type VolumeRecords } from '../heads.ts'
 import type { OpenVolume } from '../open-volume.ts'
 import { retryOutages } from '../outages.ts'
 import { Gate } from './gate.ts'
@@ -94,7 +97,7 @@ export class VolumeSession implements Volume {
 
   /** What it waits for. */
   get trouble(): StoreError | undefined {
-    return this.#keeper.trouble
+    return this.#keeper.volume?.trouble ?? this.#keeper.trouble
   }
 
   get isDirty(): boolean {
@@ -136,6 +139,28 @@ export class VolumeSession implements Volume {
     // A standby flushed before it handed the volume over. QEMU flushes when it exits, which must not move the volume.
     if (this.state === 'standby') return Promise.resolve()
     return this.#gate.pass(options, (volume) => this.#flush(volume, options))
+  }
+
+  /**
+   * For a new user, who must not write in turns with the other session of a migration. Rejects while there is one, unless
+   * `force`. A holder then fences the other. A standby dies, because the holder may have writes that are not flushed.
+   */
+  async standAlone(force: boolean, signal: AbortSignal): Promise<void> {
+    const { id } = this.identity
+    const change = ({ head: { attachment } }: VolumeRecords): Partial<Head> | undefined => {
+      if (attachment?.session === undefined || attachment.standby === undefined) return undefined
+      const { standby, ...alone } = attachment
+      const isStandby = standby.id === id
+      if (!isStandby && attachment.session.id !== id) return undefined
+      if (!force) {
+        const other = quote((isStandby ? attachment.session : standby).machine)
+        const advice = `a migration shares it with ${other}, so detach it there, or take it over (--force)`
+        throw attachedError(this.name, attachment, advice)
+      }
+      if (isStandby) this.giveUp()
+      return isStandby ? undefined : { attachment: alone }
+    }
+    await retryOutages(this.#env, this.name)(() => changeHead(this.#env, this.name, signal, change), signal)
   }
 
   /** Ends the session after a last flush. Other calls wait meanwhile. If it rejects, the session goes on. */
@@ -213,7 +238,8 @@ export class VolumeSession implements Volume {
         isSent ||= change !== undefined
         return change
       })
-    await retryOutages(env, this.name)(leave, signal).catch((error: unknown) => {
+    const retry = retryOutages(env, this.name, true)
+    await retry(leave, signal).catch((error: unknown) => {
       if (!hasCode(error, 'NOT_FOUND')) throw error
     })
   }

@@ -70,6 +70,15 @@ export class StallWatch {
     return stallFindings(this.#watched.values(), maySee)
   }
 
+  /** The volumes that have a session on this machine. A session has the host name, which is a machine's usual name. */
+  attachedTo(machine: string): string[] {
+    return [...this.#watched.values()]
+      .filter(({ attachment: { session, standby } }) =>
+        [session, standby].some((one) => one?.machine.toLowerCase() === machine),
+      )
+      .map(({ name }) => name)
+  }
+
   samples(): Sample[] {
     return [{ name: 'holdfast_volumes_stalled', value: [...this.#watched.values()].filter(isStalled).length }]
   }

@@ -33,7 +33,8 @@ export function createMachineCalls(
       })
     },
     removeMachine: async ({ name, force, acceptLoss, joinedMs }, _ticket, caller) => {
-      const request = { name, force, acceptLoss, joinedMs: safeCounter(joinedMs, 'joined_ms') }
+      const volumes = deps.control.stalls?.attachedTo(name) ?? []
+      const request = { name, force, acceptLoss, volumes, joinedMs: safeCounter(joinedMs, 'joined_ms') }
       const parts = await withNodesAttached(await leader())
       return parts.context.scans.during(caller, () => removeMachine(parts, request))
     },

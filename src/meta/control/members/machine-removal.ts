@@ -12,6 +12,7 @@ import { candidatesOf, spareOf } from '../../../core/machines/choose-members.ts'
 import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import { readMembership } from '../../../core/meta/members/execute.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { shortList } from '../../../model/short-list.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { NodeView } from '../nodes/views.ts'
 import type { Impact } from '../placement/node-actions.ts'
@@ -37,6 +38,8 @@ interface RemovalRequest extends Consent {
   readonly name: string
   /** 0: whichever machine has the name. */
   readonly joinedMs: number
+  /** Those that the machine has attached. */
+  readonly volumes: readonly string[]
 }
 
 /** What one part of the machine means for its removal. */
@@ -49,7 +52,7 @@ interface Verdict {
 /** Throws NOT_FOUND, CONDITION_FAILED, or NOT_LEADER after it has moved the leadership off the machine. */
 export function removeMachine(
   parts: MachineParts,
-  { name, joinedMs, ...consent }: RemovalRequest,
+  { name, joinedMs, volumes, ...consent }: RemovalRequest,
 ): Promise<holdfast.v1.RemoveMachineReply.$Properties> {
   return parts.nodeAdmin.exclusively(() => {
     const views = machineViews(parts)
@@ -61,6 +64,11 @@ export function removeMachine(
       throw refusal(name, 'no other machine has storage: join one first')
     }
     if (view.record === undefined) return removeSeparateNodes(parts, view, consent)
+    // The removal revokes the certificate of their gateway. On a machine that is down, --yes would also accept a loss.
+    if (volumes.length > 0 && !consent.force && view.nodes.some(({ health }) => health === 'up')) {
+      const advice = 'migrate or stop their users and detach them, or give --yes'
+      throw refusal(name, `its attached volumes would hang (${shortList(volumes)}): ${advice}`)
+    }
     return new Removal(parts, view.record, view.nodes, consent).advance()
   })
 }

@@ -6,7 +6,9 @@ import { machineKeys } from '../../../../src/core/meta/machines/schema.ts'
 import { revocationsRecord } from '../../../../src/core/meta/schema/access-records.ts'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import { Heartbeat } from '../../../../src/sdk/admin/gateway-heartbeat.ts'
+import { beginSession } from '../../../../src/sdk/volumes/sessions/begin.ts'
 import { checkRestart } from '../../../../src/server/start/may-restart.ts'
+import { SimSpoolFolder } from '../../../../src/sim/clients/spool-folder.ts'
 import { bystander } from '../../../../src/sim/cluster/run.ts'
 import { collect } from '../../../sdk/objects/kit.ts'
 import { placeOf, Servers } from './kit.ts'
@@ -31,6 +33,19 @@ function startGateway(servers: Servers, name: string, runs: () => boolean): void
 }
 
 describe('the removal of a machine', () => {
+  it('waits for the detach of its volumes', async () => {
+    const servers = await Servers.of('abcd')
+    const { volumes, admin } = servers.store
+    await servers.wait(volumes.create('vm1', { size: 4096 }))
+    const options = { client: 'D', machine: 'D', replaces: 'silent' } as const
+    const session = await servers.wait(beginSession(volumes, 'vm1', new SimSpoolFolder(), options))
+    await servers.pass(6000)
+    expect(await servers.wait(admin.machines.remove('d').catch(String))).to.include('volumes would hang (vm1)')
+    await servers.wait(session.detach().then(() => session.close()))
+    await servers.pass(6000)
+    await servers.wait(admin.machines.remove('d'))
+  })
+
   it('replaces a dead one of three with one removal and one join, under the same name and address', async () => {
     const servers = await Servers.of('abc')
     const { fleet, store } = servers

@@ -1,28 +1,31 @@
 /** Takes the scheduled snapshots of all volumes, on the machine whose member leads. Two machines at once only take a spare one. */
 
-import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { expiringVersion } from '../../model/volumes.ts'
 import type { Env } from '../../ports/env.ts'
 import { type Task, taskOf } from '../../ports/tasks.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
+import { findEntries } from '../../sdk/volumes/unreadable.ts'
+import { engineOf } from '../../sdk/volumes/volumes.ts'
 
 const passMs = 20_000
 /** A snapshot takes time in proportion to the volume's objects. */
 const snapshotMs = 30 * 60_000
 
 export interface ScheduleSource {
-  readonly volumes: Pick<Store['volumes'], 'list' | 'takeScheduled'>
+  readonly volumes: Store['volumes']
   readonly isLeader: (signal: AbortSignal) => Promise<boolean>
 }
 
 /** One volume's failure does not keep the others from their snapshots. */
 async function pass({ volumes, isLeader }: ScheduleSource, task: Task, signal: AbortSignal): Promise<void> {
-  const all = await volumes.list({ signal }).catch((error: unknown) => {
-    if (isStoreError(error) && error.code === 'INCOMPATIBLE_VERSION') return []
-    throw error
-  })
-  const scheduled = all.filter(({ schedule }) => schedule !== undefined)
-  if (scheduled.length === 0 || !(await isLeader(signal))) return
+  const env = engineOf(volumes)
+  if (!(await env.objects.reaches(expiringVersion, signal))) return
+  // One listing costs less than the question for the leader, and only the leader reads records.
+  const names = (await env.objects.names(signal)).filter((name) => !name.includes('@'))
+  if (names.length === 0 || !(await isLeader(signal))) return
+  const scheduled = (await findEntries(env, names, signal)).filter(({ schedule }) => schedule !== undefined)
   for (const { name } of scheduled) {
     await volumes.takeScheduled(name, { signal, timeoutMs: snapshotMs }).catch((error: unknown) => {
       const { code, message } = asStoreError(error, 'take a snapshot')

@@ -1,8 +1,11 @@
 /** Damages each kind of file in a directory in turn. The kinds are discovered, so a new one is covered by itself. */
 
 import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { expect } from 'chai'
+import { extentNumberOf } from '../../../src/drivers/fs/extent-names.ts'
+import { readSegmentHeader, segmentHeaderBytes } from '../../../src/meta/wal/frames.ts'
+import { framesFrom } from '../../../src/meta/wal/replay.ts'
 import { contentOf, type TestMachine } from './machines.ts'
 
 export const damages = ['flipped', 'emptied', 'missing'] as const
@@ -17,6 +20,28 @@ export function damageFile(path: string, how: FileDamage, place = 1): void {
   const at = bytes.subarray(0, Math.floor(end * place) + 1).findLastIndex((byte) => byte !== 0)
   bytes[Math.max(0, at)]! ^= 1
   writeFileSync(path, bytes)
+}
+
+/**
+ * Flips the last byte of the last acknowledged Raft frame in a meta directory. A kill can leave one more write, which has
+ * no second copy yet. Nothing depends on that one, so the log discards it without a word if it is damaged.
+ */
+export function flipLastFrame(meta: string): void {
+  const frames = filesBelow(meta).flatMap((name) => {
+    const path = join(meta, name)
+    const bytes = readFileSync(path)
+    const seed = readSegmentHeader(bytes, extentNumberOf(basename(name)) ?? 0)
+    const found = seed === undefined ? [] : framesFrom(bytes, segmentHeaderBytes, seed)
+    return found.map((frame) => ({ ...frame, path, bytes, last: frame.body + frame.length - 1 }))
+  })
+  frames.sort((a, b) => b.sequence - a.sequence)
+  const copies = readFileSync(join(meta, 'raft-tail'))
+  const frame = frames
+    .filter(({ sequence }) => sequence >= frames[0]!.synced)
+    .find(({ bytes, offset, last }) => copies.includes(bytes.subarray(offset, last + 1)))
+  if (frame === undefined) throw new Error('the write before the last one has no second copy')
+  frame.bytes[frame.last]! ^= 1
+  writeFileSync(frame.path, frame.bytes)
 }
 
 /** The files below `dir`, without those that were set aside. The one that was written last comes first. */

@@ -39,9 +39,16 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   const isOpen = (disk: DiskView, node: NodeView): boolean =>
     request.exclude?.includes(disk.number) !== true && hasRoom(topology, disk, node)
   const withRoom = replicasWith((disk, node) => hasRoom(topology, disk, node))
-  const isRefused = lacksRoomForFloors(topology, wanted, leader.context.config.placement)
-  const isBlocked = request.waitsForSpace === true ? request.isBlocked === true : withRoom < majority(wanted)
-  if (isRefused || withRoom < replicasWith(isWritable)) await pressure.demand(isRefused || isBlocked)
+  const isRefused = (): boolean => lacksRoomForFloors(topology, wanted, leader.context.config.placement)
+  const isBlocked = request.waitsForSpace === true && request.isBlocked === true
+  if (isRefused() || withRoom < replicasWith(isWritable)) {
+    await pressure.demand(isBlocked)
+    // Only a demand counts the room that backups yield, so the leader cannot tell earlier whether waiting helps.
+    const lacksMajority = (): boolean =>
+      replicasWith((disk, node) => hasRoom(topology, disk, node) || expectsRoom(disk, node)) < majority(wanted)
+    // An older client does not say when it is blocked.
+    if (!isBlocked && (isRefused() || (request.waitsForSpace !== true && lacksMajority()))) await pressure.demand(true)
+  }
   const soon = replicasWith((disk, node) => isOpen(disk, node) || expectsRoom(disk, node))
   const space = { isShortOfSpace: true, roomBytes: roomOf(leader, request) }
   try {

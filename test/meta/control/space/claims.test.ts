@@ -6,6 +6,7 @@ import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import { fixed } from '../../../../src/base/schema.ts'
 import { placeOrWait } from '../../../../src/meta/control/space/waiting-writers.ts'
 import { leaseSpan } from '../../../../src/model/ids.ts'
+import { limits } from '../../../../src/model/limits.ts'
 import { hex } from '../fake-node.ts'
 import { always, ControlWorld } from '../world.ts'
 
@@ -66,6 +67,29 @@ describe('claims on deleted data', () => {
     expect(chunks.map(isStored)).to.deep.equal([false, false, false])
     expect(holders.map(({ givenUp }) => givenUp)).to.deep.equal([1, 2])
   })
+
+  for (const waitsForSpace of [true, false]) {
+    const client = waitsForSpace ? 'a put' : "an older client's put"
+    it(`keep a download if ${client} gets room on enough disks from a backup`, async () => {
+      await start()
+      const [read, saved] = [await deleted('read'), await deleted('saved')]
+      const download = claim('download', [read])
+      claim('backup', [saved])
+      await world.advance(3000)
+      const leaveRoom = async (): Promise<void> => {
+        for (const node of world.nodes) node.freeForNewBytes = limits.chunkBytesMax - 500
+        world.node(3).freeForNewBytes = 0
+        await world.advance(5000)
+        const placed = refusalOf(placeOrWait(world.control.leader(), { copies: 3, waitsForSpace }))
+        await world.advance(1000)
+        await placed
+      }
+      await leaveRoom()
+      expect([isStored(read), isStored(saved), download.givenUp]).to.deep.equal([true, false, 0])
+      await leaveRoom()
+      expect([isStored(read), download.givenUp], 'nothing else is left').to.deep.equal([false, 1])
+    })
+  }
 
   it('are summed again soon after a delete, but not after other entries, if they are many', async () => {
     await start()

@@ -1,4 +1,4 @@
-/** Finds one volume with all its snapshots, also if the volume is removed. */
+/** Finds the removed volumes, and one volume with all its snapshots, also if it is removed. */
 
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
 import type { CallLimits } from '../../sdk/api/call-limits.ts'
@@ -26,4 +26,14 @@ export async function findFamily(
   const own = all.filter((one) => one.name === name || one.name.startsWith(`${name}@`))
   if (own.length > 0) return { own, expiring }
   return { own: await (expiring.length === 0 ? alone() : unless('NOT_FOUND', alone)), expiring }
+}
+
+/** The volumes that undo keeps, without those that were brought back. A new volume of the same name hides none. */
+export async function findRemoved(volumes: Volumes, limits: CallLimits): Promise<VolumeEntry[]> {
+  const kept = await volumes.expiring({ ...limits, kind: 'removed' })
+  const present = kept.length === 0 ? [] : await volumes.list(limits)
+  const back = new Set(
+    present.flatMap(({ name, state, source }) => (state === 'ready' && source?.startsWith(`${name}@`) ? source : [])),
+  )
+  return kept.filter(({ name }) => !back.has(name))
 }

@@ -4,10 +4,11 @@ import type { Command } from 'commander'
 import { shellWord } from '../../base/shell-word.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { checkSchedule } from '../../model/volumes.ts'
-import type { ExpiringOptions, FinalReason, SnapshotSchedule, VolumeEntry } from '../../sdk/api/volume-types.ts'
+import type { FinalReason, SnapshotSchedule, VolumeEntry } from '../../sdk/api/volume-types.ts'
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { connectionOf } from '../data/rewind/past.ts'
 import { examples, plural, showName } from '../format.ts'
+import { findRemoved } from './family.ts'
 import { finalReasons, showRemoval, showRollback, showSchedule, showSnapshots } from './history-text.ts'
 
 type RemoveFlags = CommonOptions & { readonly force?: boolean; readonly now?: boolean }
@@ -32,8 +33,8 @@ function rollbackCommand(flags: CommonOptions): (snapshot: string) => string {
 }
 
 /** For a note beside another result, which must not fail for it. */
-function findExpiring(run: Run, options: ExpiringOptions): Promise<VolumeEntry[]> {
-  return run.store.volumes.expiring({ ...run.limits, ...options }).catch((error: unknown) => {
+function orNone(run: Run, finding: Promise<VolumeEntry[]>): Promise<VolumeEntry[]> {
+  return finding.catch((error: unknown) => {
     if (!isStoreError(error) || run.limits.signal.aborted) throw error
     return []
   })
@@ -41,9 +42,8 @@ function findExpiring(run: Run, options: ExpiringOptions): Promise<VolumeEntry[]
 
 /** The removed volumes that undo keeps, as a paragraph to append. Empty if there are none, or with --json. */
 export async function showRemovedVolumes(run: Run): Promise<string> {
-  const removed = run.json
-    ? []
-    : (await findExpiring(run, { kind: 'removed' })).filter(({ state }) => state === 'ready')
+  const found = run.json ? [] : await orNone(run, findRemoved(run.store.volumes, run.limits))
+  const removed = found.filter(({ state }) => state === 'ready')
   if (removed.length === 0) return ''
   return `\n\n${showSnapshots('REMOVED VOLUME', removed)}\n\nTo bring one back: holdfast volume rollback VOLUME@removed-TIME`
 }
@@ -59,7 +59,8 @@ async function remove(run: Run, name: string, flags: RemoveFlags): Promise<void>
       throw new StoreError('CONDITION_FAILED', `not done: volume ${name} stays`)
   }
   const removal = await run.store.volumes.remove(name, { ...run.limits, force, now, beforeFinal }).catch(escaped)
-  const left = removal.keptAs === null && !name.includes('@') ? await findExpiring(run, { volume: name }) : []
+  const isFinal = removal.keptAs === null && !name.includes('@')
+  const left = isFinal ? await orNone(run, run.store.volumes.expiring({ ...run.limits, volume: name })) : []
   const note = `\n${plural(left.length, 'expiring snapshot')} of it can still be listed and removed: holdfast volume ls ${name}`
   const text = showRemoval(name, removal, rollbackCommand(flags)) + (left.length === 0 ? '' : note)
   run.result({ name, removed: true, ...removal }, text)

@@ -3,7 +3,7 @@
 import { parseTime } from '../../cli/context.ts'
 import { parseSize } from '../../cli/settings/cluster.ts'
 import { putOptions } from '../../cli/put-options.ts'
-import { findFamily } from '../../cli/volumes/family.ts'
+import { findFamily, findRemoved } from '../../cli/volumes/family.ts'
 import { finalReasons, showRemoval, showRollback } from '../../cli/volumes/history-text.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
@@ -20,7 +20,7 @@ export async function listVolumes(store: Store, input: Input, limits: CallLimits
   const { volumes } = store
   const { own, expiring } =
     name === ''
-      ? { own: await volumes.list(limits), expiring: await volumes.expiring({ ...limits, kind: 'removed' }) }
+      ? { own: await volumes.list(limits), expiring: await findRemoved(volumes, limits) }
       : await findFamily(volumes, name, limits)
   const newest = expiring.toSorted((a, b) => b.createdMs - a.createdMs).slice(0, volumesMax)
   return { volumes: own.slice(0, volumesMax), total: own.length, expiring: newest, nowMs: Date.now() }

@@ -46,6 +46,30 @@ describe('holdfast volume rm', () => {
   )
 
   it(
+    'lists the volume as removed until it is back, also beside a new volume of its name',
+    onCluster(async (t) => {
+      await t.show('defaults set --undo 7d')
+      const listings = async (): Promise<number> => {
+        let count = 0
+        for (const line of ['undo', 'ls --deleted', 'volume ls']) count += Number(/@removed-/.test(await t.show(line)))
+        return count
+      }
+      for (const isReplaced of [false, true]) {
+        await create(t)
+        const { keptAs } = JSON.parse(await t.show('volume rm vm1 --json')) as { keptAs: string }
+        if (isReplaced) await t.show('volume create vm1 --size 1MiB')
+        expect(await listings()).to.equal(3)
+        await t.show(`volume rollback ${keptAs}`)
+        expect(await listings()).to.equal(0)
+        expect(await t.show('volume ls vm1')).to.include(keptAs)
+        await t.show('volume rm vm1 --now')
+        expect(await listings()).to.equal(3)
+        await t.show(`volume rm ${keptAs}`)
+      }
+    }),
+  )
+
+  it(
     'asks on a terminal if undo is off for volumes, which status shows',
     onCluster(async (t) => {
       await t.show('bucket undo photos 7d')

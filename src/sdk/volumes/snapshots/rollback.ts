@@ -87,10 +87,12 @@ async function begin(job: Job): Promise<VolumeRecords> {
     ? { stopped: found, saved: found.head.rollback?.saved ?? null }
     : await save(job, found)
   const writer = randomToken(env)
+  // The lists of removed volumes tell by the source which ones are back.
+  const origin = entryOf(source).expiry?.kind === 'removed' && { source: source.name }
   const records = await changeHead(env, name, signal, (now) => {
     checkNotWritten(stopped, now, force)
     const fresh = { id: randomToken(env), writer, attachment: null, holds: [], keptAs: undefined }
-    return { ...fresh, state: 'creating', readOnly: false, rollback: { to: source.name, saved } }
+    return { ...fresh, state: 'creating', ...origin, readOnly: false, rollback: { to: source.name, saved } }
   })
   return own(records, writer)
 }

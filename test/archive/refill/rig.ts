@@ -38,6 +38,8 @@ interface Layout {
   readonly seed?: number
   /** The cluster whose archive is restored. */
   readonly from?: Rig
+  /** How far the clocks of the nodes are ahead. */
+  readonly laterMs?: number
   /** For chunks above 512 KiB. */
   readonly diskSizes?: SimContext['diskSizes']
   /** Of each disk's filesystem. Default: more than a test fills. */
@@ -64,7 +66,7 @@ export class Rig extends SimRun {
   readonly #isRestored: boolean
   #image: Image | undefined
 
-  constructor({ nodes, metas = 1, seed = 1, from, ...sizes }: Layout, script: (rig: Rig) => Promise<void>) {
+  constructor({ nodes, metas = 1, seed = 1, from, laterMs = 0, ...sizes }: Layout, script: (rig: Rig) => Promise<void>) {
     super({ seed, turns, chaosMs: 0, healMs: 0 })
     this.#script = script
     this.diskSizes = sizes.diskSizes ?? from?.diskSizes
@@ -81,6 +83,7 @@ export class Rig extends SimRun {
       const { heartbeatMs } = calmTimers.health
       return new RealStorageHost(this, { ...place, heartbeatMs }, times, 1, sizes.capacityBytes)
     })
+    for (const { host } of [...this.metas, ...this.nodes]) host.wallOffsetMs = laterMs
     this.disks = this.nodes.flatMap(({ disks }) => disks)
     this.invariants = new Invariants(this.disks, new History(), () =>
       this.metas.find((one) => one.node && one.appliedIndex >= this.invariants.highestApplied)?.peek(),

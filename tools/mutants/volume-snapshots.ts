@@ -37,6 +37,14 @@ export const volumeSnapshots: readonly Mutant[] = [
     '![...freed.keys()].some((disk) => (needs.get(disk)?.bytes ?? 0) > 0)',
     'false',
   ]),
+  mutant('snapshot rule 5: snapshots stay on a filled disk', 'meta/control/undo/undo-space.js', leader, [
+    'this.snapshots.bytesOn(number)',
+    '0',
+  ]),
+  mutant('snapshot rule 5: a small write costs a large snapshot', 'meta/control/volumes/snapshot-space.js', leader, [
+    'isTooLarge(freed, needs)',
+    'false',
+  ]),
   mutant('snapshot rule 5: a writer leaves dead data to a snapshot', 'meta/control/volumes/writer-room.js', leader, [
     'Number(isKept)',
     '0',

@@ -9,7 +9,7 @@ export interface FilesystemUse {
   readonly usedBytes: number
   /** Replicas, including those of deleted data. */
   readonly storedBytes: number
-  /** Replicas that only undo keeps. */
+  /** Replicas that only undo or expiring snapshots keep. */
   readonly undoBytes: number
   /** Available for new chunks. */
   readonly freeBytes: number

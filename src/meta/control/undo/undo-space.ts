@@ -19,7 +19,7 @@ import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf, recordBytes } from '../space/footprint.ts'
 import { SnapshotSpace } from '../volumes/snapshot-space.ts'
 import type { KeptBytes } from './kept-bytes.ts'
-import type { Need, Needs } from './needs.ts'
+import { isTooLarge, type Needs } from './needs.ts'
 import type { Queued, UndoQueues } from './queues.ts'
 import type { SpareReplicas } from './spare-replicas.ts'
 import { YieldOrder } from './yield-order.ts'
@@ -51,16 +51,6 @@ const restFactor = 20
 const restMs = 250
 /** The expiring snapshots that go with each group of `YieldOrder`. */
 const stages = ['old', 'scheduled', 'all'] as const
-
-/** True if the entry helps, but only needs that can wait until they have grown to its size. */
-function isTooLarge(freed: Footprint, needs: Needs): boolean {
-  const helped = new Map<Need, number>()
-  for (const [disk, bytes] of freed) {
-    const need = needs.get(disk)
-    if (need !== undefined && need.bytes > 0) helped.set(need, (helped.get(need) ?? 0) + Math.floor(bytes))
-  }
-  return helped.size > 0 && [...helped].every(([need, bytes]) => need.canWait === true && need.bytes < bytes)
-}
 
 export class UndoSpace {
   readonly snapshots: SnapshotSpace
@@ -97,9 +87,9 @@ export class UndoSpace {
     const group = this.#parts.topology.filesystems.groupOf(disk)
     const { capacityBytes, usedBytes, freeForNewBytes: freeBytes, isShort, writtenBytes } = disk
     const use = { capacityBytes, usedBytes, freeBytes, isShort, lackingBytes, storedBytes: 0, undoBytes: 0 }
-    for (const { liveBytes, undoBytes } of group) {
+    for (const { number, liveBytes, undoBytes } of group) {
       use.storedBytes += liveBytes
-      use.undoBytes += undoBytes
+      use.undoBytes += undoBytes + this.snapshots.bytesOn(number)
     }
     const first = this.#firstOf(disk)
     this.#debts.set(first, debtAfter(this.#debts.get(first), use, writtenBytes))
@@ -161,12 +151,13 @@ export class UndoSpace {
   ): Promise<'freed' | 'wait' | 'none'> {
     const context = this.#context
     const stage = stages[group]
-    // A snapshot's data is not free at once, so it helps only a demand that looks ahead.
-    if (stage === undefined || demand.aheadMs === 0) return 'none'
+    if (stage === undefined) return 'none'
     const nextMs = stage === 'scheduled' ? undefined : next?.entry?.removedMs
     const outcome = await this.snapshots.release(needs, {
       ...demand,
       stage,
+      // The grace period of a snapshot's data begins only now. A routine demand can wait for its end.
+      aheadMs: demand.isRoutine === true ? Number.POSITIVE_INFINITY : demand.aheadMs,
       beforeMs: nextMs === undefined ? Number.POSITIVE_INFINITY : context.startOf(nextMs),
       isOld: (dateMs) => this.#order.isOld(dateMs),
       progressed: () => this.#progressed(),
@@ -189,6 +180,7 @@ export class UndoSpace {
     const context = this.#context
     const { topology, bytes } = this.#parts
     const startMs = context.nowMs()
+    this.snapshots.survey()
     if (startMs >= this.#estimateMs) {
       await bytes.refresh()
       this.#estimateMs = startMs + restFactor * (context.nowMs() - startMs)

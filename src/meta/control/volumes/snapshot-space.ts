@@ -5,10 +5,11 @@
 
 import { yieldsWith, type YieldingClaim } from '../../../core/space/claims.ts'
 import { type Inventory, type StoredSnapshot, yieldingOf, type YieldStage } from '../../../core/volume/expiry.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
 import type { Trash } from '../gc/trash.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf } from '../space/footprint.ts'
-import type { Needs } from '../undo/needs.ts'
+import { isTooLarge, type Needs } from '../undo/needs.ts'
 import { bucketOfSnapshots, dropSnapshot, objectsOf, readInventory } from './inventory.ts'
 import { type WriterRoom, writerRoom } from './writer-room.ts'
 
@@ -23,20 +24,26 @@ export interface SnapshotDemand {
   readonly progressed: () => void
 }
 
-/** `claimed`: a snapshot would help, but a backup claims its data. */
-type Outcome = 'freed' | 'claimed' | 'none'
+/** `claimed`: a snapshot would help, but a backup claims its data. `wait`: it helps once the need has grown to its size. */
+type Outcome = 'freed' | 'claimed' | 'wait' | 'none'
+/** By volume and manifest, the references that remain after the snapshots that were read so far. */
+type References = Map<string, Map<string, number>>
 
 /** Scans that free nothing take at most one part in this many of the leader's time. */
 const restFactor = 20
 /** A refused writer cleans within this time. */
 const starvedMs = 30_000
+const surveyTask = 'sum the bytes of snapshots'
+const surveyMs = 5000
 
 export class SnapshotSpace {
   readonly #context: LeaderContext
   readonly #trash: Trash
   #starvedUntilMs = Number.NEGATIVE_INFINITY
   #inventory: { readonly value: Inventory; readonly untilMs: number } | undefined
-  /** By stage and claim. */
+  #bytes: Footprint = new Map()
+  #nextSurveyMs = Number.NEGATIVE_INFINITY
+  /** By the kind of demand. */
   readonly #fruitless = new Map<
     string,
     { readonly outcome: Outcome; readonly count: number; readonly untilMs: number }
@@ -45,6 +52,23 @@ export class SnapshotSpace {
   constructor(context: LeaderContext, trash: Trash) {
     this.#context = context
     this.#trash = trash
+  }
+
+  /** The replicas that only expiring snapshots keep, as of the last survey. */
+  bytesOn(disk: DiskNumber): number {
+    return this.#bytes.get(disk) ?? 0
+  }
+
+  /** Sums those bytes again if it is time. It reads every snapshot, so no caller waits for it. */
+  survey(): void {
+    const context = this.#context
+    const bucket = bucketOfSnapshots(context)
+    const startMs = context.nowMs()
+    if (bucket === undefined || startMs < this.#nextSurveyMs || context.isStopped(surveyTask)) return
+    this.#nextSurveyMs = Number.POSITIVE_INFINITY
+    void context
+      .attempt(surveyTask, () => this.#sum(bucket))
+      .then(() => (this.#nextSurveyMs = this.#restUntil(startMs) + surveyMs))
   }
 
   /** Subtracts what it frees from `needs`. */
@@ -57,13 +81,17 @@ export class SnapshotSpace {
       ({ changedMs }) => context.startOf(changedMs) < beforeMs,
     )
     const startMs = context.nowMs()
-    if (stage === 'all') this.#starvedUntilMs = startMs + starvedMs
-    const known = this.#fruitless.get(`${stage} ${last}`)
+    const canWait = [...needs.values()].every((need) => need.canWait === true)
+    if (stage === 'all' && !canWait) this.#starvedUntilMs = startMs + starvedMs
+    const kind = `${stage} ${last} ${canWait}`
+    const known = this.#fruitless.get(kind)
     if (known?.count === candidates.length && startMs < known.untilMs) return known.outcome
+    // Each write to a filled disk brings such a need, and a scan holds up the needs of puts.
+    if (canWait && ![...needs].some(([disk, { bytes }]) => bytes > 0 && this.bytesOn(disk) > 0)) return 'none'
     const outcome = await this.#dropHelping(bucket, candidates, needs, demand)
     if (outcome === 'freed') this.#inventory = undefined
     else
-      this.#fruitless.set(`${stage} ${last}`, { outcome, count: candidates.length, untilMs: this.#restUntil(startMs) })
+      this.#fruitless.set(kind, { outcome, count: candidates.length, untilMs: this.#restUntil(startMs) })
     return outcome
   }
 
@@ -88,6 +116,17 @@ export class SnapshotSpace {
     return value
   }
 
+  async #sum(bucket: number): Promise<void> {
+    const progressed = (): void => this.#context.task(surveyTask).progressed()
+    const references: References = new Map()
+    const sums: Footprint = new Map()
+    for (const snapshot of yieldingOf(await this.#read(bucket, progressed), 'all', () => true)) {
+      const { freed } = await this.#freedBy(bucket, snapshot, references, { last: 'download', aheadMs: 0, progressed })
+      for (const [disk, bytes] of freed) sums.set(disk, bytes + (sums.get(disk) ?? 0))
+    }
+    this.#bytes = sums
+  }
+
   /** Stops after the first snapshot that helps, because the versions of objects may be next. */
   async #dropHelping(
     bucket: number,
@@ -95,17 +134,17 @@ export class SnapshotSpace {
     needs: Needs,
     demand: SnapshotDemand,
   ): Promise<Outcome> {
-    const references = new Map<string, Map<string, number>>()
-    for (const [at, { name, volume }] of candidates.entries()) {
-      const left = references.get(volume) ?? new Map<string, number>()
-      references.set(volume, left)
-      const { freed, claim } = await this.#freedBy(bucket, name, left, demand)
+    const references: References = new Map()
+    for (const [at, candidate] of candidates.entries()) {
+      const { freed, claim } = await this.#freedBy(bucket, candidate, references, demand)
       if (![...freed.keys()].some((disk) => (needs.get(disk)?.bytes ?? 0) > 0)) continue
       if (claim !== undefined) return claim === 'backup' ? 'claimed' : 'none'
-      for (const snapshot of candidates.slice(0, at + 1).filter((one) => one.volume === volume)) {
+      if (isTooLarge(freed, needs)) return 'wait'
+      for (const snapshot of candidates.slice(0, at + 1).filter(({ volume }) => volume === candidate.volume)) {
         if (!(await dropSnapshot(this.#context, bucket, snapshot, 'space', demand.progressed))) return 'none'
       }
       for (const [disk, bytes] of freed) {
+        this.#bytes.set(disk, Math.max(0, this.bytesOn(disk) - bytes))
         const need = needs.get(disk)
         if (need !== undefined) need.bytes -= bytes
       }
@@ -114,14 +153,16 @@ export class SnapshotSpace {
     return 'none'
   }
 
-  /** `left` has the references that remain after the earlier snapshots. `claim` would keep some of the data. */
+  /** What the snapshot frees after the earlier ones. `claim` would keep some of the data. */
   async #freedBy(
     bucket: number,
-    name: string,
-    left: Map<string, number>,
-    { last, aheadMs, progressed }: SnapshotDemand,
+    { name, volume }: StoredSnapshot,
+    byVolume: References,
+    { last, aheadMs, progressed }: Pick<SnapshotDemand, 'last' | 'aheadMs' | 'progressed'>,
   ): Promise<{ readonly freed: Footprint; readonly claim: string | undefined }> {
     const { points, env } = this.#context
+    const left = byVolume.get(volume) ?? new Map<string, number>()
+    byVolume.set(volume, left)
     const freed: Footprint = new Map()
     let claim: string | undefined
     for await (const batch of objectsOf(this.#context, bucket, name)) {

@@ -1,6 +1,7 @@
 /** The leader's expiry of snapshots, and their yielding on full disks, in virtual time. */
 
 import { expect } from 'chai'
+import type { MetaConfig } from '../../../../src/config/types.ts'
 import type { Volume } from '../../../../src/sdk/api/volume-types.ts'
 import { followSchedules } from '../../../../src/server/volumes/schedules.ts'
 import { TaskRegistry } from '../../../../src/telemetry/task-registry.ts'
@@ -9,8 +10,8 @@ import { body, SmallDisks } from '../space/kit.ts'
 
 const minuteMs = 60_000
 
-async function start(room: number) {
-  const site = new SmallDisks()
+async function start(room: number, config: Partial<MetaConfig> = {}) {
+  const site = new SmallDisks(config)
   const envOf = site.cluster.env.bind(site.cluster)
   site.cluster.env = (host) => {
     const env = envOf(host)
@@ -33,6 +34,14 @@ async function start(room: number) {
     },
     remove: async (name: string) => (await cluster.run(volumes.remove(name))).keptAs ?? '',
     kept: async () => (await cluster.run(volumes.expiring())).map(({ name }) => name),
+  }
+}
+
+/** Shrinks the filesystem until other programs use only `bytes` of it. Its free space stays. */
+function leaveToOthers({ cluster }: SmallDisks, bytes: number): void {
+  for (const device of cluster.storages[0]?.devices ?? []) {
+    device.capacityBytes -= device.othersBytes - bytes
+    device.othersBytes = bytes
   }
 }
 
@@ -78,6 +87,44 @@ describe('expiring snapshots on the leader', () => {
     expect((await cluster.run(store.admin.status())).undo).to.include({ limitedBy: 'space', volumes: 'on' })
     expect((await site.fill('more')).length).to.be.at.least(20)
     expect(await kept()).to.deep.equal([shared])
+  })
+
+  for (const gcGraceYields of [true, false]) {
+    const grace = gcGraceYields ? 'the default' : "the operator's"
+    it(`yield to as many new bytes on a disk over 70 %, unless recent, with ${grace} grace (snapshot rule 5)`, async () => {
+      const { site, cluster, create, remove, kept } = await start(400, { recentUndoMs: minuteMs, gcGraceYields })
+      leaveToOthers(site, 200 * 2 ** 20)
+      let written = 0
+      const write = async (bodies: number): Promise<string[]> => {
+        for (let at = 0; at < bodies; at++) {
+          expect(await site.put(`k${written++}`)).to.equal('none')
+          await cluster.pass(500)
+        }
+        await cluster.pass(2000)
+        return kept()
+      }
+      for (const [name, bodies] of Object.entries({ c: 16, b: 16, a: 40 })) await create(name, bodies)
+      const [first, second] = [await remove('c'), await remove('b')]
+      await cluster.pass(1.2 * minuteMs)
+      const recent = await remove('a')
+      expect(await write(8), 'half of the size').to.deep.equal([recent, second, first])
+      expect(await write(12), 'the oldest').to.deep.equal([recent, second])
+      expect(await write(16)).to.deep.equal([recent])
+      expect(await write(44), 'a recent one').to.deep.equal([recent])
+      await cluster.pass(minuteMs)
+      expect(await kept(), 'without writes').to.deep.equal([recent])
+      expect(await write(4)).to.deep.equal([])
+    })
+  }
+
+  it('stay on a disk below 70 % (snapshot rule 5)', async () => {
+    const { site, cluster, create, remove, kept } = await start(200, { recentUndoMs: minuteMs })
+    leaveToOthers(site, 0)
+    await create('v', 24)
+    const name = await remove('v')
+    await cluster.pass(1.2 * minuteMs)
+    for (let at = 0; at < 40; at++) await site.put(`k${at}`).then(() => cluster.pass(500))
+    expect(await kept()).to.deep.equal([name])
   })
 
   it('yield to a refused writer once another volume is removed (snapshot rule 5)', async () => {

@@ -66,7 +66,10 @@ export class Rig extends SimRun {
   readonly #isRestored: boolean
   #image: Image | undefined
 
-  constructor({ nodes, metas = 1, seed = 1, from, laterMs = 0, ...sizes }: Layout, script: (rig: Rig) => Promise<void>) {
+  constructor(
+    { nodes, metas = 1, seed = 1, from, laterMs = 0, ...sizes }: Layout,
+    script: (rig: Rig) => Promise<void>,
+  ) {
     super({ seed, turns, chaosMs: 0, healMs: 0 })
     this.#script = script
     this.diskSizes = sizes.diskSizes ?? from?.diskSizes

@@ -66,9 +66,8 @@ export class SnapshotSpace {
     const startMs = context.nowMs()
     if (bucket === undefined || startMs < this.#nextSurveyMs || context.isStopped(surveyTask)) return
     this.#nextSurveyMs = Number.POSITIVE_INFINITY
-    void context
-      .attempt(surveyTask, () => this.#sum(bucket))
-      .then(() => (this.#nextSurveyMs = this.#restUntil(startMs) + surveyMs))
+    const rest = (): number => (this.#nextSurveyMs = this.#restUntil(startMs) + surveyMs)
+    context.run(surveyTask, () => this.#sum(bucket).finally(rest))
   }
 
   /** Subtracts what it frees from `needs`. */
@@ -90,8 +89,7 @@ export class SnapshotSpace {
     if (canWait && ![...needs].some(([disk, { bytes }]) => bytes > 0 && this.bytesOn(disk) > 0)) return 'none'
     const outcome = await this.#dropHelping(bucket, candidates, needs, demand)
     if (outcome === 'freed') this.#inventory = undefined
-    else
-      this.#fruitless.set(kind, { outcome, count: candidates.length, untilMs: this.#restUntil(startMs) })
+    else this.#fruitless.set(kind, { outcome, count: candidates.length, untilMs: this.#restUntil(startMs) })
     return outcome
   }
 

@@ -92,7 +92,8 @@ describe('expiring snapshots on the leader', () => {
   for (const gcGraceYields of [true, false]) {
     const grace = gcGraceYields ? 'the default' : "the operator's"
     it(`yield to as many new bytes on a disk over 70 %, unless recent, with ${grace} grace (snapshot rule 5)`, async () => {
-      const { site, cluster, create, remove, kept } = await start(400, { recentUndoMs: minuteMs, gcGraceYields })
+      const config = { recentUndoMs: minuteMs, gcGraceMs: minuteMs, gcGraceYields }
+      const { site, cluster, create, remove, kept } = await start(400, config)
       leaveToOthers(site, 200 * 2 ** 20)
       let written = 0
       const write = async (bodies: number): Promise<string[]> => {

@@ -170,7 +170,7 @@ function showVolumeFolder(run: Run, key: AddedKey, directory: string, meta: read
   const { name, accessKeyId } = key
   if (meta.every((address) => isLoopbackHost(hostOf(address))))
     warn(run.surroundings, `only this machine reaches ${meta.join(', ')}, so no other can attach a volume`)
-  const use = `Copy that directory to the machine that uses the volumes, and run there:\n  sudo holdfast volume attach VOLUME --no-device --key ${shellWord(basename(directory))}`
+  const use = `Copy that directory to the machine that uses the volumes, and run there:\n  sudo holdfast volume attach VOLUME --key ${shellWord(basename(directory))}`
   run.result(
     { name, accessKeyId, directory, meta },
     `added user ${name}${rights}\nIts key is in ${showName(directory)}.\n${use}`,

@@ -105,25 +105,16 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
     await rm(folder, { recursive: true, force: true })
   })
 
-  it('names what a machine lacks, and refuses a device on a server', async () => {
+  it('names what a machine lacks', async () => {
     await expectRefused(other, 'sudo -u nobody holdfast volume attach data', 'run the command with sudo')
-    await expectRefused(other, 'holdfast volume attach data --key hv1', 'a device needs --allow-deadlock')
-    await expectRefused(
-      other,
-      'holdfast volume attach data --key hv1 --allow-deadlock',
-      'run "sudo apt install qemu-utils"',
-    )
+    await expectRefused(other, 'holdfast volume attach data --key hv1', 'run "sudo apt install qemu-utils"')
     for (const one of [server, other]) await addPrograms(one.path('/'), { programs: ['qemu-nbd', 'qemu-io'] })
-    await expectRefused(
-      other,
-      'holdfast volume attach data --key hv1 --allow-deadlock',
-      'sudo apt install --reinstall linux-image-',
-    )
+    await expectRefused(other, 'holdfast volume attach data --key hv1', 'sudo apt install --reinstall linux-image-')
     await expectRefused(other, 'holdfast volume attach data --no-device', 'user add NAME --volumes --save DIR')
     await expectRefused(other, 'holdfast volume attach absent --no-device --key hv1', 'absent')
     await expectRefused(
       server,
-      'holdfast volume attach data --allow-deadlock',
+      'holdfast volume attach data',
       '"sudo holdfast volume attach data --no-device"',
     )
     await other.run('[ ! -e /etc/holdfast-volumes ]')

@@ -2,7 +2,7 @@
  * A small guest runs the gateway, and mounts a volume of a cluster on the host. A cgroup's limit makes the gateway itself free
  * memory that holds the volume's files. That deadlocks, unless the gateway has PR_SET_IO_FLUSHER.
  *
- * It does not show that a mount is safe when the whole machine is short of memory. See docs/design/volumes.md#devices.
+ * attach-memory.test.ts has a whole machine that is short of memory.
  */
 
 import { mkdtempSync } from 'node:fs'

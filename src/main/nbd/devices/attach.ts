@@ -16,7 +16,6 @@ const socketPathBytesMax = 107
 
 export interface AttachFlags {
   readonly device: boolean
-  readonly allowDeadlock?: boolean
   readonly socketFor?: string
   readonly boot?: boolean
   readonly force?: boolean
@@ -88,7 +87,7 @@ export async function attachVolume(
   const kind = kindOf(volume, flags)
   checkRoot('attach')
   const uid = socketFor === undefined ? undefined : await uidOf(socketFor)
-  if (kind === 'device') await prepareDevices(volume, flags.allowDeadlock === true)
+  if (kind === 'device') await prepareDevices(volume)
   if (kind === 'socket') await checkQemuNbd()
   for (const warning of await prepareGateway(volume, flags.key, signal)) warn(warning)
   await startGateway()

@@ -52,20 +52,16 @@ async function runLocally<T>(
 
 function addAttach(parent: Command, surroundings: Surroundings): void {
   withOutput(parent.command('attach <name>'))
-    .description('give a volume to this machine, and print its URI or device; needs root')
+    .description('give a volume to this machine, and print its device or URI; needs root')
     .option('--key <dir>', 'install the key of "user add --volumes --save" for this and later commands')
     .option('--no-device', 'print a URI for QEMU instead of making a block device')
-    .option('--allow-deadlock', 'make a device, although its mount can hang the machine when memory is short')
     .option('--boot', 'also attach the device at each boot')
     .option('--socket-for <user>', 'serve it on a fixed socket of this user instead, as the hook for libvirt does')
     .option('--force', 'take it from a machine that is running; its writer gets I/O errors')
     .option('--incoming', 'share it with the machine from which a guest migrates, until one of them detaches')
     .addHelpText(
       'after',
-      examples(
-        'sudo holdfast volume attach vm1 --no-device',
-        'sudo holdfast volume attach vm1 --key hv1 --allow-deadlock --boot',
-      ),
+      examples('sudo holdfast volume attach vm1 --boot', 'sudo holdfast volume attach vm1 --key hv1 --no-device'),
     )
     .action(async (name: string, flags: AttachFlags & Flags) => {
       checkVolumeName(name)

@@ -60,7 +60,9 @@ requires(...debianNeeds).describe('the .deb', () => {
     const curl = 'eval "$(holdfast env)"; curl -fsS --cacert "$AWS_CA_BUNDLE"'
     expect(await run(`${curl} "$(holdfast share photos/first)"`)).to.equal('kept')
     expect(await run(`${curl} https://10.0.0.1:7490/`)).to.include('<html')
-    expect(await run(`cat /proc/$(${mainPid})/status`)).to.match(/CapPrm:\s0+\n.*CapBnd:\s0+(1000000)?\n.*NoNewPrivs:\s1\nSeccomp:\s2/s)
+    expect(await run(`cat /proc/$(${mainPid})/status`)).to.match(
+      /CapPrm:\s0+\n.*CapBnd:\s0+(1000000)?\n.*NoNewPrivs:\s1\nSeccomp:\s2/s,
+    )
     expect(await run(`findmnt -N $(${mainPid}) -no OPTIONS /etc`)).to.match(/^ro,/)
     await run('systemctl is-active holdfast-smart; sudo -u holdfast cat /run/holdfast-smart-drives/uptime')
   })

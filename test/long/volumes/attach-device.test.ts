@@ -64,7 +64,11 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
     const seed = Buffer.alloc(2 ** 21, 'a pattern of odd length')
     const disks = await makeDebianDisks(opt, { first: firstBoot, second: secondBoot, seed })
     for (const boot of ['first', 'second']) {
-      const guest = await bootDebian(files as GuestFiles, machines.path(boot), { script: boot, disks, hasNetwork: true })
+      const guest = await bootDebian(files as GuestFiles, machines.path(boot), {
+        script: boot,
+        disks,
+        hasNetwork: true,
+      })
       guests.push(guest)
       await until(`the ${boot} boot ends`, () => guest.child.exitCode !== null, 400_000)
       expect(guest.output(), guest.output()).to.include('guest: done')

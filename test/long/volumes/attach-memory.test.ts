@@ -64,7 +64,7 @@ device=$(holdfast volume attach vm1)
 grep -Eq 'CapPrm:\\s0+$' /proc/$(systemctl show --property MainPID --value holdfast-server)/status
 mkfs.ext4 -q -E lazy_journal_init=1,nodiscard $device; mkdir /srv/vm1
 # With lazytime, the kernel writes to the journal when it frees a cached file.
-mount -o lazytime,strictatime,errors=remount-ro $device /srv/vm1
+mount -o noinit_itable,lazytime,strictatime,errors=remount-ro $device /srv/vm1
 holdfast-io-flusher perl /opt/watchdog $(basename $(readlink $device)) &
 perl -e 'open F, ">/srv/vm1/small$_" for 1 .. 2000'; sync /srv/vm1; cat /srv/vm1/small*
 say mounted

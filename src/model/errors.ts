@@ -109,6 +109,7 @@ export const errorReasons = [
   'key-revoked',
   'already-applied',
   'directory-absent',
+  'stripe-refused',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

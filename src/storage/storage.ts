@@ -9,6 +9,7 @@ import { asStoreError, StoreError } from '../model/errors.ts'
 import type { NodeId, ZoneId } from '../model/ids.ts'
 import { limits } from '../model/limits.ts'
 import { diskStates } from '../model/states.ts'
+import { plainKernel } from '../core/erasure/field.ts'
 import type { Env } from '../ports/env.ts'
 import type { Sample } from '../ports/metrics.ts'
 import type { CallContext, NetServer } from '../ports/net.ts'
@@ -187,6 +188,7 @@ class StorageNodeService implements StorageNode {
       serveChunkStream(stream, {
         disks: this.#disks,
         clock: this.#env.clock,
+        kernel: this.#env.erasureKernel ?? plainKernel,
         admission: this.#admission,
         onlyPulls,
         inflight: (deltaBytes) => {

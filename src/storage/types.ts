@@ -30,9 +30,12 @@ export interface PutRequest {
   readonly unhurried?: boolean
   /** The chunk belongs to a write that frees space, so it may use the disk's headroom. */
   readonly freesSpace?: boolean
+  /** Computes `PutResult.signature` from the verified bytes that go to the disk. If it throws, nothing is stored. */
+  readonly sign?: (bytes: Uint8Array) => Uint8Array
 }
 
 export interface PutResult {
+  readonly signature?: Uint8Array
   readonly root: Uint8Array
   readonly blockSums: Uint8Array
 }

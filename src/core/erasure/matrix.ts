@@ -13,6 +13,11 @@ function rowOf(k: number, position: number): number[] {
   return Array.from({ length: k }, (_, i) => (position < k ? Number(i === position) : reciprocal(position ^ i)))
 }
 
+/** The factors that give parity member number `index` from the k data members. */
+export function parityFactors(k: number, index: number): number[] {
+  return rowOf(k, k + index)
+}
+
 /** The factors that give the member at `target` from the members at `sources`, which are k distinct positions. */
 export function factorsFor(k: number, sources: readonly number[], target: number): Uint8Array {
   assert(sources.length === k && new Set(sources).size === k, 'a member is computed from k distinct members')

@@ -15,6 +15,9 @@ export interface Scheme {
 /** The cluster version from which members may share a node. */
 export const diskStripesVersion = 5
 
+/** The cluster version from which writers encode stripes themselves, if the policy has no delay. */
+export const codedWritesVersion = 7
+
 /** What each member of a stripe has to itself. It is fixed when the stripe is sealed. */
 export type MemberUnit = 'node' | 'disk'
 

@@ -7,14 +7,13 @@
 
 import { onAbort } from '../../base/async/on-abort.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
-import { emptyBytes, equalBytes } from '../../base/bytes.ts'
+import { emptyBytes } from '../../base/bytes.ts'
 import type { Sum } from '../../core/chunk/sums.ts'
-import { multiply } from '../../core/erasure/field.ts'
+import { givesKnownAnswer } from '../../core/erasure/proof.ts'
 import { erasureLimits } from '../../model/erasure/scheme.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { ChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
-import type { ErasureKernel } from '../../ports/compute/erasure-kernel.ts'
 import { isAlreadyStored } from '../copy/copier.ts'
 import type { ChunkWriter, DiskEngine } from '../types.ts'
 import type { CombineOrder } from './combine-order.ts'
@@ -34,18 +33,6 @@ export interface CombineDone {
 
 /** Enough for the largest stripe, or for about five of 4+2 with default chunks. */
 const bufferBytesMax = (erasureLimits.dataMax + 1) * limits.chunkBytesMax
-
-/** An odd length, so that it takes a SIMD kernel through its loop and its tail. */
-const sample = Uint8Array.from({ length: 211 }, (_, i) => i + 45)
-const sampleFactors = [0x1d, 0xc6] as const
-const sampleResult = sample.map((value) => multiply(value, sampleFactors[0] ^ sampleFactors[1]))
-
-/** A kernel that returns zeros would write zeros as parity, and then "decode" members that are all zeros from it. */
-function givesKnownAnswer(kernel: ErasureKernel): boolean {
-  const result = new Uint8Array(sample.length)
-  kernel.addProducts(result, [sample, sample], sampleFactors)
-  return equalBytes(result, sampleResult)
-}
 
 export class Combiner {
   readonly #parts: PullParts

@@ -109,8 +109,9 @@ export class SlotWriter implements ChunkWriter {
     this.#state = 'committing'
     try {
       const result = this.#check()
+      const signature = this.#request.sign?.(this.#payload)
       await this.#parts.store(this.#request, result, this.#item())
-      return result
+      return signature === undefined ? result : { ...result, signature }
     } finally {
       this.#release()
     }

@@ -17,6 +17,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
+import type { ErasureKernel } from '../../ports/compute/erasure-kernel.ts'
 import type { CallContext, Duplex } from '../../ports/net.ts'
 import type { Span, Tracer } from '../../ports/tracer.ts'
 import { safeCounter } from '../../wire/checks.ts'
@@ -26,7 +27,7 @@ import { beginSpan, failSpan } from '../../telemetry/request-span.ts'
 import type { ChunkGuard } from '../access/chunk-guard.ts'
 import { planPull, type PulledPuts } from '../copy/pulled-puts.ts'
 import type { Disks } from '../disks.ts'
-import { beginPut, finishPut, arenaFull, planPut, arenaCheckMs, tryBeginPut } from './put.ts'
+import { beginPut, finishPut, arenaFull, planPut, arenaCheckMs, tryBeginPut, withSignature } from './put.ts'
 import { type Admission, noMoreStreams, overloaded } from './limits.ts'
 import type { ClientLoad } from './client-load.ts'
 import {
@@ -57,6 +58,7 @@ const frameCostBytes = 256
 export interface ChunkStreamDeps {
   readonly disks: Disks
   readonly clock: Clock
+  readonly kernel: ErasureKernel
   /** Shared by all streams of the node. */
   readonly admission: Admission
   /** The stream uses a slot reserved for repair, so client requests are refused. */
@@ -294,7 +296,7 @@ class ChunkStream {
     const { access } = this.#deps
     access?.guard.checkPut(message, access.caller)
     if (message.source) return this.#pull(request, message, message.source, span)
-    const plan = planPut(this.#deps.disks, message)
+    const plan = withSignature(planPut(this.#deps.disks, message), this.#deps.kernel, message.signedBytes)
     const writer = tryBeginPut(this.#deps.disks, plan)
     if (writer === undefined && plan.slot.room.recordShortage(this.#progressMs)) throw arenaFull(plan)
     const abort = writer === undefined ? new AbortController() : undefined

@@ -5,10 +5,12 @@
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
+import { givesKnownAnswer, signatureOf } from '../../core/erasure/proof.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId, type LeaseId, leaseSpan } from '../../model/ids.ts'
 import { blockCount, limits } from '../../model/limits.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
+import type { ErasureKernel } from '../../ports/compute/erasure-kernel.ts'
 import { chunkId, exactBytes, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { overloaded } from './limits.ts'
@@ -66,6 +68,16 @@ export function planPut(disks: Disks, begin: PutBegin): PutPlan {
   // Copies: the fields are views on a receive buffer that may be a thousand times larger.
   const sums = withSums ? { blockSums: begin.blockSums.slice(), root: begin.root.slice() } : {}
   return { slot, request: { id, length, lease, freesSpace: begin.freesSpace === true, ...sums }, withSums, alias }
+}
+
+/** Makes the put return the signature of its first `signedBytes`. */
+export function withSignature(plan: PutPlan, kernel: ErasureKernel, signedBytes: number): PutPlan {
+  if (safeCounter(signedBytes, 'signed_bytes', plan.request.length) === 0) return plan
+  const sign = (bytes: Uint8Array): Uint8Array => {
+    if (givesKnownAnswer(kernel)) return signatureOf(kernel, bytes.subarray(0, signedBytes))
+    throw new StoreError('INTERNAL', 'store a member of a stripe: the erasure kernel computes wrong results')
+  }
+  return { ...plan, request: { ...plan.request, sign } }
 }
 
 export function arenaFull({ slot, request }: PutPlan): StoreError {
@@ -139,5 +151,6 @@ export async function finishPut(disks: Disks, plan: PutPlan, writer: ChunkWriter
     takesData: true,
     pulls: true,
     ...(plan.withSums ? {} : { blockSums: result.blockSums }),
+    ...(result.signature && { signature: result.signature }),
   }
 }

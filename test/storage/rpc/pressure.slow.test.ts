@@ -5,6 +5,7 @@
 
 import { expect } from 'chai'
 import { emptyBytes } from '../../../src/base/bytes.ts'
+import { plainKernel } from '../../../src/core/erasure/field.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../../src/model/errors.ts'
 import type { Env } from '../../../src/ports/env.ts'
 import type { CallContext, Duplex, NetServer } from '../../../src/ports/net.ts'
@@ -306,7 +307,7 @@ describe('a storage node under pressure', () => {
     const clients = new ClientLoad({ clock, log: silentLog, metrics: silentMetrics }, () => 0)
     const admission = new Admission()
     const pulledPuts = { run: () => Promise.reject(new Error('no put names a source')) }
-    const others = { onlyPulls: false, pulledPuts, tracer: undefined, onOver: () => undefined }
+    const others = { onlyPulls: false, kernel: plainKernel, pulledPuts, tracer: undefined, onOver: () => undefined }
     return { engines, deps: { disks, clock, admission, inflight, clients, ...others } }
   }
 

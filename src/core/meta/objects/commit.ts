@@ -60,6 +60,7 @@ import type { ObjectRecord } from '../schema/records.ts'
 import { demand, refuse } from '../refuse.ts'
 import { admitVersion, checkSharedImport } from '../replica/admission.ts'
 import { countImport, importVersion } from '../replica/import-version.ts'
+import type { CodedPage } from '../stripes/written.ts'
 import { addPart, countPart } from '../uploads/parts.ts'
 import type { Transaction } from '../view.ts'
 import { checkInheritedDataKey, checkNewDataKey } from '../keys/uses.ts'
@@ -305,7 +306,7 @@ function store(tx: Transaction, body: Storing, planned: Planned, position: numbe
   const { operation, options, slot, source } = planned
   checkNewDataKey(tx, options.attributes)
   if (operation.kind === 'put') {
-    const { record, durable } = storePut(tx, body, operation, position)
+    const { record, durable } = storePut(tx, body, operation, position, planned)
     const { attributes, part, imported } = options
     if (part !== undefined) return { written: addPart(tx, slot, part, { ...record, attributes }), durable }
     demand(
@@ -355,6 +356,7 @@ function storePut(
   body: Storing,
   put: Put,
   position: number,
+  { options: { coded, part }, slot }: Planned,
 ): { readonly record: ObjectRecord; readonly durable: number } {
   const own = manifestIdOf(body.commitId, position)
   const id = put.stagedPages + put.chunks.length > 0 ? own : bareManifest(tx, own)
@@ -363,7 +365,13 @@ function storePut(
       ? { chunks: 0, durable: 0 }
       : put.stagedPages > 0
         ? takeStaged(tx, body, put, id)
-        : takeInline(tx, body, put, id)
+        : takeInline(
+            tx,
+            body,
+            put,
+            id,
+            coded && { ...coded, bucket: slot.bucket.before.number, manifest: part?.id ?? id },
+          )
   return {
     record: {
       manifest: id,
@@ -419,6 +427,7 @@ function takeInline(
   body: Storing,
   put: Put,
   id: string,
+  coded: CodedPage | undefined,
 ): { readonly chunks: number; readonly durable: number } {
   if (getManifest(tx, id) !== undefined) refuse('CONFLICT', `commit id ${id} was used before: generate a new one`)
   const chunks = put.chunks.length
@@ -435,7 +444,7 @@ function takeInline(
       own: false,
       disks: body.disks,
     }
-    durable = takePage(tx, id, 0, put.chunks, intake).durable
+    durable = takePage(tx, id, 0, put.chunks, intake, coded).durable
   }
   const pages = chunks > 0 ? 1 : 0
   putManifest(tx, id, {

@@ -7,7 +7,8 @@
  * - After a disk loss, or if the count is too low, the leader recounts page by page outside the log. Only replica
  *   losses after `beginRecount` lower the result. It is accepted unless another disk was lost. Undercounting is safe.
  *
- * Invariant: while an upload's `losses` equals the cluster's, each of its chunks has at least `durable` valid replicas.
+ * Invariant: while an upload's `losses` equals the cluster's, each of its chunks has at least `durable` valid replicas,
+ * or is a member of a stripe that can be decoded.
  */
 
 import type { WriteConcern } from '../../../model/states.ts'

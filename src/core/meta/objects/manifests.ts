@@ -36,6 +36,8 @@ import {
 import { demand, expectLost, refuse } from '../refuse.ts'
 import { type PartRecord, type TableRecord, uploadKeys } from '../schema/upload-records.ts'
 import { releaseChunk } from '../stripes/dissolve.ts'
+import type { WrittenStripes } from '../stripes/schema.ts'
+import { type CodedPage, takeStripes } from '../stripes/written.ts'
 import { getGroup, getTable } from '../uploads/table.ts'
 import { noValue, type Transaction } from '../view.ts'
 import { endWalks } from '../kept/manifest-states.ts'
@@ -79,6 +81,8 @@ interface StagedPage {
   readonly chunks: readonly CommittedChunk[]
   readonly copies: number
   readonly concern: WriteConcern
+  readonly coded?: WrittenStripes | undefined
+  readonly owner?: Pick<CodedPage, 'bucket' | 'manifest'> | undefined
 }
 
 export function getManifest(tx: Transaction, id: string): ManifestRecord | undefined {
@@ -91,7 +95,7 @@ export function putManifest(tx: Transaction, id: string, record: ManifestRecord)
 
 /** Stages one page of a large object. Idempotent. */
 export function stagePage(tx: Transaction, staged: StagedPage): void {
-  const { commitId, page } = staged
+  const { commitId, page, coded, owner } = staged
   demand(
     staged.chunks.length >= 1,
     `page ${page} of upload ${commitId} has no chunk: send 1 to ${limits.pageChunksMax}`,
@@ -126,7 +130,7 @@ export function stagePage(tx: Transaction, staged: StagedPage): void {
     `upload ${commitId} had its last page: only the last may hold fewer than ${limits.pageChunksMax} chunks`,
   )
   const intake = intakeOf(tx, staged, lease)
-  const taken = takePage(tx, commitId, page, staged.chunks, intake)
+  const taken = takePage(tx, commitId, page, staged.chunks, intake, coded && owner && { ...coded, ...owner })
   if (moves) closeUpload(tx, commitId, before)
   if (before === undefined || moves) openUpload(tx, commitId, staged.lease)
   putManifest(tx, commitId, {
@@ -171,6 +175,8 @@ function replaceChunks(tx: Transaction, staged: StagedPage, before: ManifestReco
     const chunk = chunks[i]
     if (chunk?.length !== old.length || !equalBytes(chunk.root, old.root)) return false
     if (chunk.id !== old.id) {
+      // The other members would be left without their stripe.
+      if (getChunk(tx, old.id)?.stripe !== undefined) return false
       durable = Math.min(durable, lastingCopies(tx, takeChunk(tx, chunk, intake), staged.copies))
       dropReference(tx, old.id, tx.nowMs)
     }
@@ -220,12 +226,14 @@ export function takePage(
   page: number,
   chunks: readonly CommittedChunk[],
   intake: Intake,
+  coded?: CodedPage,
 ): { readonly size: number; readonly durable: number } {
   let durable = Number.MAX_SAFE_INTEGER
   let size = 0
   const entries: PageChunk[] = []
+  const members = coded && takeStripes(tx, coded, chunks, intake)
   for (const chunk of chunks) {
-    durable = Math.min(durable, takeChunk(tx, chunk, intake))
+    durable = Math.min(durable, members?.get(entries.length) ?? takeChunk(tx, chunk, intake))
     size += chunk.length
     entries.push({ id: chunk.id, length: chunk.length, root: chunk.root })
   }

@@ -33,7 +33,7 @@ import { jobCommands } from '../jobs/schema.ts'
 import { machineCommands } from '../machines/schema.ts'
 import { memberCommands } from '../members/schema.ts'
 import { conversionCommands } from '../conversion/schema.ts'
-import { erasureCommands } from '../stripes/schema.ts'
+import { erasureCommands, writtenStripes } from '../stripes/schema.ts'
 import { spaceHistoryCommands } from '../usage/space-history.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
@@ -167,15 +167,19 @@ const commands = {
   abandon: { tag: 370, body: struct({ ...now, lease: uint, chunks: list(uint), uploads: list(hexId) }) },
   stagePage: {
     tag: 8,
-    body: struct({
-      ...now,
-      commitId: hexId,
-      lease: uint,
-      page: uint,
-      chunks: list(committedChunk),
-      copies: uint,
-      concern: oneOf(writeConcerns),
-    }),
+    body: trailing(
+      struct({
+        ...now,
+        commitId: hexId,
+        lease: uint,
+        page: uint,
+        chunks: list(committedChunk),
+        copies: uint,
+        concern: oneOf(writeConcerns),
+      }),
+      // Cluster version 7. `manifest` is that of the whole object, also for a part.
+      { coded: writtenStripes, owner: struct({ bucket: uint, manifest: hexId }) },
+    ),
   },
   commit: {
     tag: 9,

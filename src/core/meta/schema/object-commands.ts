@@ -4,6 +4,7 @@ import { bool, list, sparse, struct, text, trailing, type TypeOf, uint } from '.
 import { acl, owner, retention, storedAttributes, textMap, versionImport } from './attributes.ts'
 import { hexId, userMetadata } from './records.ts'
 import { fromClients } from '../feed/schema.ts'
+import { writtenStripes } from '../stripes/schema.ts'
 
 /** What an operation of `commitObjects` has in addition to one of `commit`. `from*`, `contentType` and `metadata` are for copies. */
 export const operationOptions = sparse({
@@ -20,6 +21,8 @@ export const operationOptions = sparse({
   imported: versionImport,
   /** The native version of the key's latest version or delete marker (cluster version 5). */
   ifLatest: uint,
+  /** The stripes among the chunks of a put (cluster version 7). */
+  coded: writtenStripes,
 })
 export type OperationOptions = TypeOf<typeof operationOptions>
 

@@ -123,6 +123,16 @@ const seal = struct({
   parity: list(struct({ id: uint, root, ...verified })),
 })
 
+/** The stripes that a writer has made of one page, since cluster version 7. The leader adds the other fields. */
+export const writtenStripes = struct({
+  /** `first` and `count` are the positions of the data members in the page. */
+  stripes: list(struct({ first: uint, count: uint, parity: list(struct({ id: uint, root, ...verified })) })),
+  byDisk: bool,
+  /** The failure domains of the cluster, including those that are down. */
+  domains: struct({ zone: uint, machine: uint, node: uint }),
+})
+export type WrittenStripes = TypeOf<typeof writtenStripes>
+
 export const erasureCommands = {
   /** An empty `policy` turns erasure coding off. */
   setErasure: { tag: 200, body: struct({ ...now, bucket: text, policy: list(policy) }) },

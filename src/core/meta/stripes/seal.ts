@@ -6,23 +6,22 @@
  */
 
 import { parityLayout, savedBytesOf } from '../../erasure/parity-layout.ts'
-import { type MemberCopy, stripeHealth } from '../../erasure/stripe-health.ts'
-import { isValidScheme, type MemberUnit } from '../../../model/erasure/scheme.ts'
 import { formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { openLease } from '../objects/leases.ts'
 import { getManifest } from '../objects/manifests.ts'
 import { demand, refuse } from '../refuse.ts'
-import { getChunk, putChunk } from '../replicas/chunks.ts'
+import { getChunk } from '../replicas/chunks.ts'
 import { putDeleting } from '../replicas/replicas.ts'
 import type { Command } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { type ChunkRecord, pageRecord } from '../schema/records.ts'
 import { getTable, partsNear } from '../uploads/table.ts'
-import { noValue, type Transaction } from '../view.ts'
+import type { Transaction } from '../view.ts'
+import { checkShape, checkSpread, createStripe, putMember } from './create.ts'
 import { isBeingWritten, soundDisk } from './read.ts'
-import { erasureKeys, memberIds, schemeOf, stripeRecord, type StripeRecord } from './schema.ts'
-import { countStripe, getBucketErasure } from './totals.ts'
+import { erasureKeys, memberIds, stripeRecord, type StripeRecord, type WrittenStripes } from './schema.ts'
+import { getBucketErasure } from './totals.ts'
 
 type Seal = Extract<Command, { kind: 'sealStripe' | 'sealDiskStripe' }>
 type DataMember = Seal['data'][number]
@@ -33,10 +32,8 @@ function mustHold(condition: boolean, problem: string): asserts condition {
 
 /** A repeated command changes nothing. */
 export function sealStripe(tx: Transaction, body: Seal): void {
-  const scheme = { k: body.data.length, m: body.parity.length }
-  demand(isValidScheme(scheme), `a stripe cannot have ${scheme.k} data and ${scheme.m} parity chunks`)
+  const scheme = checkShape(body.data, body.parity)
   const ids = [...body.data, ...body.parity].map(({ id }) => id)
-  demand(new Set(ids).size === ids.length, 'the members of a stripe must be distinct chunks')
   const id = ids[scheme.k] as number
   const known = tx.get(erasureKeys.stripe(id), stripeRecord)
   if (known !== undefined && memberIds(known).join() === ids.join()) return
@@ -53,15 +50,13 @@ export function sealStripe(tx: Transaction, body: Seal): void {
     ...(body.kind === 'sealDiskStripe' && { byDisk: true }),
   }
   mustHold(savedBytesOf(record.data, scheme.m) > 0, 'it would save no space')
-  checkSpread(tx, body, schemeOf(record).unit, data)
-  addParity(tx, body, id, parityLayout(record.data.map(({ length }) => length)).length)
+  checkSpread(tx, record, [...body.data, ...body.parity], domainsOf(tx, body, data), mustHold)
+  addParity(tx, body, record)
   for (const member of data) {
     const givenUp = member.chunk.replicas.filter(({ disk, state }) => disk !== member.disk && state !== 'missing')
     putDeleting(tx, member.id, { ...member.chunk, copies: 1, stripe: id }, givenUp)
   }
-  tx.put(erasureKeys.stripe(id), stripeRecord, record)
-  tx.put(erasureKeys.bucketStripe(body.bucket, id), noValue, true)
-  countStripe(tx, record, 1)
+  createStripe(tx, record)
 }
 
 function checkData(tx: Transaction, body: Seal, member: DataMember): ChunkRecord {
@@ -89,48 +84,26 @@ function isInObject(tx: Transaction, manifest: string, { id, part, page }: DataM
   return tx.get(keys.page(owner, page), pageRecord)?.some((chunk) => chunk.id === id) === true
 }
 
-function checkSpread(
+/** The leader's count of zones, unless the replicas show that there are more. */
+function domainsOf(
   tx: Transaction,
   body: Seal,
-  unit: MemberUnit,
   data: readonly { readonly chunk: ChunkRecord }[],
-): void {
-  const members = [...body.data, ...body.parity].map(({ disk, generation }): MemberCopy[] => {
-    const copy = soundDisk(tx, disk, generation)
-    mustHold(copy !== undefined, `disk ${disk} has failed or restarted since the proof`)
-    return [copy]
-  })
-  const health = stripeHealth(data.length, members, unit)
-  mustHold(health.isWhole, `two members share a ${unit}`)
-  // Apply cannot list the nodes. It takes the leader's count of zones, unless the replicas show that there are several.
-  const replicas = data.flatMap(({ chunk }) => chunk.replicas.flatMap(({ disk }) => soundDisk(tx, disk) ?? []))
-  const zones = new Set([...members.flat(), ...replicas].map(({ zone }) => zone))
-  mustHold(health.zoneSpare >= 0 || Math.max(body.zones, zones.size) === 1, 'one zone has more than m members')
-  // Below cluster version 4 every node is stored as its own machine, so this always holds.
-  const machines = new Set([...members.flat(), ...replicas].map(({ machine }) => machine))
-  mustHold(health.machineSpare >= 0 || machines.size === 1, 'one machine has more than m members')
-  const nodes = new Set([...members.flat(), ...replicas].map(({ node }) => node))
-  mustHold(health.nodeSpare >= 0 || nodes.size === 1, 'one node has more than m members')
+): WrittenStripes['domains'] {
+  const disks = [...body.parity, ...data.flatMap(({ chunk }) => chunk.replicas)]
+  const places = disks.flatMap(({ disk }) => soundDisk(tx, disk) ?? [])
+  const count = (level: 'zone' | 'machine' | 'node'): number => new Set(places.map((place) => place[level])).size
+  return { zone: Math.max(body.zones, count('zone')), machine: count('machine'), node: count('node') }
 }
 
 /** The lease must be open, because its expiry lets the leader delete the parity as orphans. */
-function addParity(tx: Transaction, body: Seal, stripe: number, length: number): void {
+function addParity(tx: Transaction, body: Seal, record: StripeRecord): void {
   const { end } = openLease(tx, body.lease)
+  const { length } = parityLayout(record.data.map((member) => member.length))
   demand(length <= limits.chunkBytesMax, `a parity chunk cannot have ${length} bytes`)
-  for (const { id, root, disk, generation } of body.parity) {
-    const isFresh = id >= body.lease && id < end && getChunk(tx, id) === undefined
-    demand(isFresh, `parity chunk ${formatChunkId(id)} needs an unused id of the lease`)
-    putChunk(tx, id, {
-      length,
-      root,
-      copies: 1,
-      references: 1,
-      pinned: false,
-      commitId: body.manifest,
-      committedMs: tx.nowMs,
-      garbageMs: 0,
-      replicas: [{ disk, generation, state: 'current' }],
-      stripe,
-    })
+  for (const member of body.parity) {
+    const isFresh = member.id >= body.lease && member.id < end && getChunk(tx, member.id) === undefined
+    demand(isFresh, `parity chunk ${formatChunkId(member.id)} needs an unused id of the lease`)
+    putMember(tx, record, { ...member, length }, body.manifest)
   }
 }

@@ -74,8 +74,9 @@ import { createRoleCalls } from '../roles/calls.ts'
 import { createAlertCalls } from '../alerts/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { offerChunk, OverlappedReads } from './overlapped-reads.ts'
-import { stripeWidths } from './stripe-widths.ts'
+import { stripeWidths } from './stripes/stripe-widths.ts'
 import { volumeSpace } from './volume-space.ts'
+import { placeStripes } from '../control/placement/place-stripes.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
@@ -200,7 +201,8 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     place: async (request, _ticket, caller) => {
       checkPlace(request)
       requireLeader(deps)
-      await caller.wait(control.loadedLeader())
+      const { context, topology } = await caller.wait(control.loadedLeader())
+      if (request.stripe) return placeStripes(context, topology, request, request.stripe)
       return caller.wait(control.leader().space.advise(placeOrWait(control.leader(), request)))
     },
     unpinChunk: (request, ticket, caller) => finish(write(toUnpinChunk(request, now()), ticket, caller)),
@@ -254,7 +256,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
   return {
     checkCommit: async (request, _ticket, caller) => ({
       ...(await checkCommit(deps, request, caller)),
-      stripeWidths: stripeWidths(deps, request),
+      ...stripeWidths(deps, request),
       ...(request.wantsSpace && (await caller.wait(volumeSpace(deps, request)))),
     }),
     listBuckets: (_request, _ticket, caller) => bucketList(deps, caller),

@@ -142,7 +142,9 @@ export class Unsealing {
     const exists = points.bucket(name)?.number === bucket
     const isUsed = (stripe: Stripe): boolean => {
       const state = points.manifest(stripe.record.manifest)?.state
-      return state === 'committed' || (state === 'kept' && (exists || this.#cannotBeSafe(stripe)))
+      return (
+        state === 'committed' || state === 'staging' || (state === 'kept' && (exists || this.#cannotBeSafe(stripe)))
+      )
     }
     return ids
       .flatMap((id) => readStripe(points.records, id) ?? [])

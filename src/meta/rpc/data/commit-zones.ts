@@ -41,9 +41,15 @@ export function validReplicas(points: Points, chunk: ChunkRecord | undefined): C
   return chunk?.replicas.filter((replica) => isValidReplica(points.disk(replica.disk), replica)) ?? []
 }
 
-/** The fewest zones that hold current replicas of one of these chunks. 0 when there is no chunk. */
-export function leastZones(points: Points, chunks: readonly (ChunkRecord | undefined)[]): number {
-  const zones = chunks.map((chunk) => countZones(points, validReplicas(points, chunk)))
+/** The fewest zones that hold current replicas of one of these chunks, or that their `stripes` equal. 0 without a chunk. */
+export function leastZones(
+  points: Points,
+  chunks: readonly (ChunkRecord | undefined)[],
+  stripes: readonly { readonly zones: number }[],
+): number {
+  const replicated = chunks.filter((chunk) => chunk?.stripe === undefined)
+  const zones = replicated.map((chunk) => countZones(points, validReplicas(points, chunk)))
+  for (const stripe of stripes) zones.push(stripe.zones)
   return zones.length === 0 ? 0 : Math.min(...zones)
 }
 

@@ -8,6 +8,7 @@ import { copiesNeeded, isValidReplica } from '../../../core/meta/objects/acks.ts
 import type { CommitCommand, Operation } from '../../../core/meta/schema/commands.ts'
 import { isRecountDue } from '../../../core/meta/objects/losses.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import { protectionsOf } from '../stripes/written-stripes.ts'
 import type { HandlerDeps } from '../deps.ts'
 import { requireLeader, proposeTo } from '../propose.ts'
 
@@ -52,6 +53,7 @@ async function leastCopies(deps: HandlerDeps, manifest: string, pages: number): 
     // A chunk from another commit (possible at cluster version 1) would not report its losses to this upload. A damaged
     // state may have an old page whose chunks are about to be deleted.
     if (chunk?.commitId !== manifest || chunk.references === 0) return 0
+    if (chunk.stripe !== undefined) return Number.MAX_SAFE_INTEGER
     const counted = chunk.replicas.filter((replica) => isValidReplica(points.disk(replica.disk), replica))
     return Math.min(counted.length, chunk.copies)
   }
@@ -60,7 +62,10 @@ async function leastCopies(deps: HandlerDeps, manifest: string, pages: number): 
     requireLeader(deps)
     const page = await queries.page(manifest, number)
     if (page === undefined) return 0
-    for (const chunk of await queries.chunks(page.map(({ id }) => id))) least = Math.min(least, copiesOf(chunk))
+    const chunks = await queries.chunks(page.map(({ id }) => id))
+    for (const chunk of chunks) least = Math.min(least, copiesOf(chunk))
+    // A staged stripe was whole, and is now up to repair, which may wait for a machine. The reply has its true count.
+    for (const { stripe, durable } of protectionsOf(points, chunks)) least = Math.min(least, durable && stripe.m + 1)
   }
   return least
 }

@@ -7,13 +7,17 @@
  */
 
 import { EtagBuilder } from '../../../core/object/sums.ts'
-import type { StoreError } from '../../../model/errors.ts'
+import { StoreError } from '../../../model/errors.ts'
 import type { Caller } from '../callers.ts'
 import { machineRefusal } from './commit-machines.ts'
+import { protectionsOf } from '../stripes/written-stripes.ts'
 import { cachedPoints, leastZones, validReplicas } from './commit-zones.ts'
 import type { HandlerDeps } from '../deps.ts'
 import { requireLeader, withLeader } from '../propose.ts'
 import { recount, type Staged } from './recount.ts'
+
+/** The bucket, and the manifest of the whole object, that the stripes of an upload must have been staged for. */
+type Owned = Staged & { readonly owner: { readonly bucket: number | undefined; readonly manifest: string } }
 
 export interface UploadSummary {
   readonly pages: number
@@ -21,7 +25,11 @@ export interface UploadSummary {
   readonly etag: Uint8Array
   /** The fewest zones that hold one of its chunks. */
   readonly zones: number
-  /** Set if one of its chunks is on too few machines or nodes. */
+  /** The fewest zones of its replicated chunks alone. Its stripes met `--min-zones` when they were staged. */
+  readonly replicaZones: number
+  /** The fewest disk failures that one of its stripes survives, plus one. */
+  readonly stripeDurable: number
+  /** Set if one of its chunks is on too few machines or nodes, or belongs elsewhere. */
   readonly refusal: StoreError | undefined
 }
 
@@ -34,7 +42,7 @@ export class StagedUploads {
   }
 
   /** Resolves to undefined when the manifest or one of its pages does not exist. */
-  prepare(staged: Staged, caller: Caller): Promise<UploadSummary | undefined> {
+  prepare(staged: Owned, caller: Caller): Promise<UploadSummary | undefined> {
     requireLeader(this.#deps)
     let running = this.#running.get(staged.manifest)
     if (running === undefined) {
@@ -44,7 +52,7 @@ export class StagedUploads {
     return caller.wait(running)
   }
 
-  async #run(staged: Staged): Promise<UploadSummary | undefined> {
+  async #run(staged: Owned): Promise<UploadSummary | undefined> {
     const { replicator } = this.#deps
     try {
       // A new leader may not have applied the last page yet.
@@ -60,15 +68,16 @@ export class StagedUploads {
   }
 }
 
-async function summarize(deps: HandlerDeps, staged: Staged): Promise<UploadSummary | undefined> {
-  const { manifest } = staged
+async function summarize(deps: HandlerDeps, staged: Owned): Promise<UploadSummary | undefined> {
+  const { manifest, owner } = staged
   const { topology } = await deps.control.loadedLeader()
   const { points, queries } = deps.machine
   const { hasher } = deps.env
   const pages = points.manifest(manifest)?.pages ?? 0
   if (pages === 0) return undefined
   const etag = new EtagBuilder()
-  let zones = Number.MAX_SAFE_INTEGER
+  const none = Number.MAX_SAFE_INTEGER
+  let [zones, replicaZones, stripeDurable] = [none, none, none]
   let refusal: StoreError | undefined
   for (let number = 0; number < pages; number++) {
     requireLeader(deps)
@@ -77,8 +86,16 @@ async function summarize(deps: HandlerDeps, staged: Staged): Promise<UploadSumma
     for (const { length, root } of page) etag.add(length, root)
     const chunks = await queries.chunks(page.map(({ id }) => id))
     const cached = cachedPoints(points)
-    zones = Math.min(zones, leastZones(cached, chunks))
+    const stripes = protectionsOf(points, chunks)
+    zones = Math.min(zones, leastZones(cached, chunks, stripes))
+    if (chunks.some((chunk) => chunk?.stripe === undefined))
+      replicaZones = Math.min(replicaZones, leastZones(cached, chunks, []))
+    for (const { stripe, durable } of stripes) {
+      stripeDurable = Math.min(stripeDurable, durable)
+      if (stripe.record.bucket === owner.bucket && stripe.record.manifest === owner.manifest) continue
+      refusal ??= new StoreError('INVALID_ARGUMENT', `upload ${manifest} was staged for another bucket or object`)
+    }
     for (const chunk of chunks) refusal ??= machineRefusal(topology, validReplicas(cached, chunk), staged)
   }
-  return { pages, etag: etag.finish(hasher.sumInto.bind(hasher)), zones, refusal }
+  return { pages, etag: etag.finish(hasher.sumInto.bind(hasher)), zones, replicaZones, stripeDurable, refusal }
 }

@@ -11,12 +11,14 @@ import type { Command, CommitCommand as Commit, CommittedChunk, Operation } from
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'
 import { rewindVersion } from '../../../model/objects/attributes.ts'
+import { hexId } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { withNearVersion } from '../../replica/near-version.ts'
 import { requireVersion, withStorableChecksum } from '../proposals.ts'
 import { withWriter, writerOf } from '../../usage/writer.ts'
 import type { Caller } from '../callers.ts'
 import { machineRefusal } from './commit-machines.ts'
+import { checkStripes, protectionsOf, replicatedOf } from '../stripes/written-stripes.ts'
 import {
   cachedPoints,
   countZones,
@@ -41,6 +43,7 @@ import { watchCommit } from '../../alerts/mass-delete/calls.ts'
 
 type Write = Extract<Command, { kind: 'stagePage' | 'commitChunks' }> | Commit
 type Put = Extract<Operation, { kind: 'put' }>
+type StagePage = Extract<Command, { kind: 'stagePage' }>
 type CommitReply = holdfast.v1.CommitReply.$Properties
 
 export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage' | 'commit' | 'commitChunks'> {
@@ -49,12 +52,13 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
   const sumInto = env.hasher.sumInto.bind(env.hasher)
   return {
     stagePage: async (request, ticket, caller) => {
-      const command = toStagePage(request, env.clock.wallMs())
+      const page = toStagePage(request, env.clock.wallMs())
+      const { command, refusal } =
+        request.stripes.length === 0 ? { command: page } : await codedPage(deps, page, request, caller)
       // A page that is staged again names its unchanged chunks without acknowledgements. The commit checks those.
-      const chunks = command.chunks.filter(({ acks }) => acks.length > 0)
-      return finish(
-        proposeUnless(deps, await checkDomains(deps, [{ ...command, chunks }], caller), command, ticket, caller),
-      )
+      const chunks = replicatedOf(command.chunks, command.coded).filter(({ acks }) => acks.length > 0)
+      const refused = refusal ?? (await checkDomains(deps, [{ ...command, chunks }], caller))
+      return finish(proposeUnless(deps, refused, command, ticket, caller))
     },
     commit: async (request, ticket, caller) => {
       // A longer list is refused below.
@@ -67,20 +71,18 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       const command = withSourceIps(deps, requested, named, caller)
       const staged = stagedPut(command)
       if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged, request }, ticket, caller)
-      const puts = command.operations.filter((operation) => operation.kind === 'put')
-      const refusal = await checkDomains(deps, puts, caller)
-      const reply = await proposeUnless(deps, refusal, command, ticket, caller, request.freesSpace)
+      const hasStripes = request.operations.some(({ put }) => put?.stripes.length)
+      const checked = hasStripes ? await codedCommit(deps, command, request, caller) : undefined
+      const puts = checked?.replicated ?? command.operations.filter((operation) => operation.kind === 'put')
+      const refusal = checked?.refusal ?? (await checkDomains(deps, puts, caller))
+      const reply = await proposeUnless(deps, refusal, checked?.command ?? command, ticket, caller, request.freesSpace)
       watchCommit(deps, reply, caller, request)
       const { points } = deps.machine
       const cached = cachedPoints(points)
-      const zones = command.operations.map((operation) =>
-        operation.kind === 'put'
-          ? leastZones(
-              cached,
-              operation.chunks.map(({ id }) => points.chunk(id)),
-            )
-          : 0,
-      )
+      const zones = command.operations.map((operation) => {
+        const chunks = operation.kind === 'put' ? operation.chunks.map(({ id }) => points.chunk(id)) : []
+        return leastZones(cached, chunks, hasStripes ? protectionsOf(points, chunks) : [])
+      })
       return toCommitReply(reply, zones)
     },
     commitChunks: async (request, ticket, caller) => {
@@ -111,6 +113,40 @@ function withOptions(
   return { ...command, kind: 'commitObjects', options: options.map((one) => one ?? {}) }
 }
 
+async function codedPage(
+  deps: HandlerDeps,
+  page: StagePage,
+  { stripes, bucket, uploadId }: holdfast.v1.StagePageRequest,
+  caller: Caller,
+): Promise<{ readonly command: StagePage; readonly refusal?: StoreError | undefined }> {
+  const manifest = uploadId === '' ? page.commitId : hexId(uploadId, 'upload_id')
+  const { coded, refusal } = await checkStripes(deps, { ...page, bucket }, stripes, caller)
+  // No bucket has the number 0, and so `apply` finds no policy.
+  const owner = { bucket: deps.machine.points.bucket(bucket)?.number ?? 0, manifest }
+  return { command: { ...page, coded, owner }, refusal }
+}
+
+/** `replicated` has the puts without the members of their stripes. */
+async function codedCommit(
+  deps: HandlerDeps,
+  command: Commit,
+  request: holdfast.v1.CommitRequest,
+  caller: Caller,
+): Promise<{ readonly command: Commit; readonly replicated: Put[]; readonly refusal: StoreError | undefined }> {
+  const options = command.kind === 'commitObjects' ? [...command.options] : command.operations.map(() => ({}))
+  const replicated: Put[] = []
+  let refusal: StoreError | undefined
+  for (const [i, operation] of command.operations.entries()) {
+    if (operation.kind !== 'put') continue
+    const stripes = request.operations[i]?.put?.stripes ?? []
+    const checked = stripes.length === 0 ? undefined : await checkStripes(deps, operation, stripes, caller)
+    if (checked !== undefined) options[i] = { ...options[i], coded: checked.coded }
+    replicated.push({ ...operation, chunks: replicatedOf(operation.chunks, checked?.coded) })
+    refusal ??= checked?.refusal
+  }
+  return { command: { ...command, kind: 'commitObjects', options }, replicated, refusal }
+}
+
 async function commitStaged(
   deps: HandlerDeps,
   uploads: StagedUploads,
@@ -120,7 +156,9 @@ async function commitStaged(
 ): Promise<CommitReply> {
   const { commitId } = command
   const policy = limitedPolicy(deps, put)
-  const upload = await uploads.prepare({ ...policy, manifest: commitId }, caller)
+  const part = command.kind === 'commitObjects' ? command.options[0]?.part : undefined
+  const owner = { bucket: deps.machine.points.bucket(put.bucket)?.number, manifest: part?.id ?? commitId }
+  const upload = await uploads.prepare({ ...policy, manifest: commitId, owner }, caller)
   // The object of a repeated commit may be deleted by now. Its outcome still has the etag.
   const etag = upload?.etag ?? deps.machine.points.outcome(commitId)?.objects[0]?.etag ?? put.etag
   const refusal =
@@ -128,11 +166,11 @@ async function commitStaged(
       ? new StoreError('FENCED', `upload ${commitId} is not staged any more: write the object again`)
       : upload.pages !== put.stagedPages
         ? new StoreError('INVALID_ARGUMENT', `upload ${commitId} has ${upload.pages} pages, not ${put.stagedPages}`)
-        : (zoneRefusal(upload.zones, policy, deps.minZones) ?? upload.refusal)
+        : (zoneRefusal(upload.replicaZones, policy, deps.minZones) ?? upload.refusal)
   const checked = { ...command, nowMs: deps.env.clock.wallMs(), operations: [{ ...put, etag }] }
   const reply = await proposeUnless(deps, refusal, checked, ticket, caller)
   watchCommit(deps, reply, caller, request)
-  return toCommitReply(reply, [upload?.zones ?? 0])
+  return toCommitReply(reply, [upload?.zones ?? 0], upload?.stripeDurable)
 }
 
 /** The command keeps what was requested, so that its chunks can grow to that. */
@@ -186,14 +224,14 @@ async function proposeUnless(
     return await proposeTo(deps, { ...command, lease: 0 }, ticket, caller, freesSpace)
   } catch (error) {
     if (!isStoreError(error) || (error.code !== 'FENCED' && error.code !== 'INVALID_ARGUMENT')) throw error
-    throw new StoreError(refusal.code, refusal.message, { outcome: error.outcome })
+    throw new StoreError(refusal.code, refusal.message, { outcome: error.outcome, details: refusal.details })
   }
 }
 
-function toCommitReply(reply: Accepted, zones: number[]): CommitReply {
+function toCommitReply(reply: Accepted, zones: number[], durableMax = Number.MAX_SAFE_INTEGER): CommitReply {
   if (reply.kind !== 'committed') throw unexpected(reply)
   return {
-    durable: reply.durable,
+    durable: Math.min(reply.durable, durableMax),
     zones,
     objects: reply.objects.map((object, i) => committedEntry(object, reply.facts?.[i])),
   }

@@ -29,6 +29,8 @@ export interface PutFields {
   /** Those of the lease. The put renews them when the node asks for that. */
   readonly capabilities?: Capabilities | undefined
   readonly freesSpace?: boolean | undefined
+  /** The node returns the signature of this many bytes. */
+  readonly signedBytes?: number | undefined
   /** The link is full, so the put uses one of the further streams. */
   readonly isBulk?: boolean | undefined
   /** The node pulls the chunk from `source`, and the put has no bytes. */
@@ -239,7 +241,7 @@ class PutOperation extends NodeOperation implements RunningPut {
 
   #announcement(): PutAnnounced {
     // Field by field: an object built from a spread plus more fields takes V8 eight times as long to encode.
-    const { id, lease, blockSums, root, trace, capabilities, pull, freesSpace = false } = this.#fields
+    const { id, lease, blockSums, root, trace, capabilities, pull, freesSpace = false, signedBytes = 0 } = this.#fields
     const { number, context } = trace
     const { length } = this.#bytes
     const { disk, node } = this.#target
@@ -256,6 +258,7 @@ class PutOperation extends NodeOperation implements RunningPut {
       traceContext: context,
       capability,
       freesSpace,
+      signedBytes,
       wantsProgress: this.#wantsProgress,
     }
     if (pull === undefined) return begin

@@ -25,7 +25,7 @@ export type PutAnnounced = Required<
     'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root' | 'trace' | 'traceContext' | 'capability'
   >
 > &
-  Pick<holdfast.v1.PutBegin.$Properties, 'source' | 'freesSpace' | 'wantsProgress'>
+  Pick<holdfast.v1.PutBegin.$Properties, 'source' | 'freesSpace' | 'signedBytes' | 'wantsProgress'>
 
 interface Sending {
   readonly request: number
@@ -151,5 +151,6 @@ export class SendQueue {
 /** A PutBegin with the chunk inline. Built field by field for speed; see chunk-streams.ts. */
 function withData(begin: PutAnnounced, data: Uint8Array): holdfast.v1.PutBegin.$Properties {
   const { id, length, disk, lease, blockSums, root, trace, traceContext, capability, freesSpace = false } = begin
-  return { id, length, disk, lease, blockSums, root, data, trace, traceContext, capability, freesSpace }
+  const { signedBytes = 0 } = begin
+  return { id, length, disk, lease, blockSums, root, data, trace, traceContext, capability, freesSpace, signedBytes }
 }

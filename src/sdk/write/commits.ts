@@ -138,7 +138,7 @@ export class Commits {
     this.#shared = new SharedCommits(deps, this.#slots)
     this.#nothing = uploadedNothing(deps.env)
     this.#preflight = new Preflight(deps.meta, deps.chunkBytes, deps.env.clock)
-    this.#cuts = new CommitCuts(deps, (bucket) => this.#preflight.stripeWidth(bucket))
+    this.#cuts = new CommitCuts(deps, (bucket) => this.#preflight.policy(bucket))
   }
 
   /** Returns one result per operation, in order; undefined for a delete. */
@@ -282,6 +282,8 @@ export class Commits {
               chunksMax: operations.length === 1 ? undefined : room,
               admit,
               cutter: this.#cuts.cutterOf(operation, secret !== undefined, extra),
+              parity: this.#cuts.parity,
+              owner: { bucket: put.bucket, uploadId: operation[partFields]?.uploadId ?? '' },
               sourced: (chunk) => slot.sourced(chunk),
               onProgress: put.onProgress,
               ...checkedWrite(put, this.#write),
@@ -375,7 +377,7 @@ function wireOperation(
   if (!('put' in operation)) return removalOrCopyOf(operation)
   const { bucket, key, contentType, metadata } = operation.put
   const { copies, concern } = checkedWrite(operation.put, write)
-  const { size, etag, chunks, stagedPages, blockSums } = present(attempt?.upload, 'upload').content()
+  const { size, etag, chunks, stagedPages, blockSums, stripes } = present(attempt?.upload, 'upload').content()
   const put: holdfast.v1.PutObject.$Properties = {
     bucket,
     key,
@@ -390,6 +392,7 @@ function wireOperation(
     condition: conditionOf(operation.put),
   }
   if (blockSums !== undefined) put.blockSums = blockSums
+  if (stripes !== undefined) put.stripes = stripes
   if (attempt?.attributes !== undefined) put.attributes = attempt.attributes
   return { put: Object.assign(put, wirePurpose(operation)) }
 }

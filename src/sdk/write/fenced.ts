@@ -1,11 +1,14 @@
 /**
  * Retries manifest pages and commits that fail with FENCED because a disk was fenced after acknowledging and too few
  * replicas remain. Stragglers may make up the difference. Otherwise recopy.ts creates new replicas before the retry.
+ * The data of a refused stripe gets replicas too.
  */
 
 import { asStoreError, type StoreError } from '../../model/errors.ts'
-import type { ChunkWrite } from './replicas/chunk-write.ts'
-import { type RecopyDeps, replaceLostCopies } from './recopy.ts'
+import type { Ack, ChunkWrite } from './replicas/chunk-write.ts'
+import { type RecopyDeps, refreshDisks, replaceLostCopies } from './recopy.ts'
+import { Member } from './stripes/stripe-write.ts'
+import { type PageEntry, stripesIn } from './stripes/stripe-writer.ts'
 import { Scope, sleep, throwIfAborted, withSignal } from '../call/scope.ts'
 
 /** Maximum attempts. Each includes the acknowledgements received since the last. */
@@ -30,15 +33,28 @@ export interface Stored {
   /** Resolves when no straggler is in flight. */
   readonly settled: () => Promise<unknown>
   /** Creates the missing replicas where possible, and resolves to their number. */
-  readonly replace: (signal: AbortSignal) => Promise<number>
+  readonly replace: (signal: AbortSignal, refused: StoreError) => Promise<number>
 }
 
 /** For chunks whose writes are still in memory. */
-export function storedBy(deps: RecopyDeps, writes: readonly ChunkWrite[]): Stored {
+export function storedBy(deps: RecopyDeps, page: readonly PageEntry[]): Stored {
+  const writes = (): ChunkWrite[] => page.flatMap((entry) => (entry instanceof Member ? (entry.replicas ?? []) : entry))
+  const settled = (): Promise<unknown> => Promise.all(writes().map((write) => write.settled))
   return {
-    chunks: writes.length,
-    settled: () => Promise.all(writes.map((write) => write.settled)),
-    replace: (signal) => replaceLostCopies(deps, writes, signal),
+    chunks: page.length,
+    settled,
+    replace: async (signal, refused) => {
+      const generations = await refreshDisks(deps, signal)
+      const isCurrent = (ack: Ack): boolean => generations.get(ack.target.disk) === ack.generation
+      let made = await replaceLostCopies(deps, writes(), isCurrent, signal)
+      const stripes = stripesIn(page)
+      const broken = stripes.filter((stripe) => !stripe.isIntact(isCurrent))
+      // Without a lost member, the cause is the policy or the layout, which holds for the other stripes too.
+      const isAll = broken.length === 0 && refused.details.reason === 'stripe-refused'
+      for (const stripe of isAll ? stripes : broken) made += await stripe.replicate(isCurrent, signal)
+      await withSignal(settled(), signal)
+      return made
+    },
   }
 }
 
@@ -79,7 +95,7 @@ async function recopy(
   const { clock, log } = deps.env
   const scope = new Scope(clock, { signal, timeoutMs: Math.max(1, limitMs) }, 'copy chunks again')
   try {
-    const copies = await stored.replace(scope.signal)
+    const copies = await stored.replace(scope.signal, refused)
     if (copies > 0) log.info('lost copies replaced before the commit', { copies, reason: refused.message })
     return copies
   } catch (error) {

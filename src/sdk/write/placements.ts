@@ -18,6 +18,7 @@ import { Scope, sleep, withSignal } from '../call/scope.ts'
 import { SpaceWaits } from '../call/space-waits.ts'
 import { UploadOrder } from '../body/upload-order.ts'
 import type { Target } from '../transport/target.ts'
+import { StripePlacements } from './stripes/stripe-placements.ts'
 import { WriteDomains } from './replicas/write-domains.ts'
 import type { WritePolicy } from './replicas/write-policy.ts'
 
@@ -94,6 +95,7 @@ export class Placements {
   readonly domains: WriteDomains = new WriteDomains()
   readonly space: SpaceWaits
   readonly order: UploadOrder
+  readonly stripes: StripePlacements
   /** Zones that accept chunks, as last reported by the leader. 0 from a leader of version 0.2. */
   #zonesUp = 0
   #zonesAway = 0
@@ -117,6 +119,7 @@ export class Placements {
     this.space = new SpaceWaits(env.clock)
     this.order = new UploadOrder(env.clock)
     this.#lifetime = new Scope(env.clock, {}, 'find places for chunks')
+    this.stripes = new StripePlacements(env, meta, writes, this.#lifetime)
   }
 
   /** Zones that a write waits for as long as they answer, whatever `minZones` is. */

@@ -9,6 +9,7 @@
  */
 
 import { stripeCuts } from '../../core/object/stripe-cuts.ts'
+import type { Scheme } from '../../model/erasure/scheme.ts'
 import { asStoreError, isStoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -21,6 +22,7 @@ import type { CommitOperation } from '../api/types.ts'
 import type { WireEncryption } from '../attributes/to-wire.ts'
 
 const bucketsMax = 1024
+const noPolicy: Scheme = { k: 0, m: 0 }
 
 /** The operations of a commit, with the encryption of those puts that have one. */
 export interface Planned {
@@ -32,6 +34,7 @@ interface Checked {
   /** The bytes by which the puts could grow before exceeding a quota. */
   readonly bytesLeft: number
   readonly stripeWidths?: readonly number[]
+  readonly stripeParities?: readonly number[]
 }
 
 export function requiresEncryption(error: unknown): boolean {
@@ -45,7 +48,7 @@ export class Preflight {
   readonly #left = new Map<string, number>()
   /** Buckets that may require encryption. */
   readonly #mayEncrypt = new Set<string>()
-  readonly #policies = new Map<string, { readonly width: number; readonly askedMs: number }>()
+  readonly #policies = new Map<string, Scheme & { readonly askedMs: number }>()
   readonly #clock: Clock
 
   constructor(meta: MetaCaller, chunkBytes: number, clock: Clock) {
@@ -75,10 +78,11 @@ export class Preflight {
     const { bucket } = operation.put
     const changes = planned.operations.map((one) => toChange(one, one === operation ? size : undefined, planned))
     const askedMs = this.#clock.monotonicMs()
-    const { bytesLeft: more, stripeWidths } = await this.#ask(changes, call)
+    const { bytesLeft: more, stripeWidths, stripeParities } = await this.#ask(changes, call)
     if (this.#policies.size >= bucketsMax) this.#policies.clear()
     if (askedMs >= (this.#policies.get(bucket)?.askedMs ?? askedMs)) {
-      this.#policies.set(bucket, { width: stripeWidths?.[planned.operations.indexOf(operation)] ?? 0, askedMs })
+      const at = planned.operations.indexOf(operation)
+      this.#policies.set(bucket, { k: stripeWidths?.[at] ?? 0, m: stripeParities?.[at] ?? 0, askedMs })
     }
     if (this.#left.size >= bucketsMax) this.#left.clear()
     this.#left.set(bucket, more)
@@ -91,9 +95,9 @@ export class Preflight {
     return known === undefined || this.#clock.monotonicMs() - known.askedMs >= stripeCuts.policyFreshMs
   }
 
-  /** The k of the bucket's erasure coding policy, or 0. */
-  stripeWidth(bucket: string): number {
-    return this.#policies.get(bucket)?.width ?? 0
+  /** The bucket's erasure coding policy. `k` is 0 without one, and `m` is 0 unless the writer encodes. */
+  policy(bucket: string): Scheme {
+    return this.#policies.get(bucket) ?? noPolicy
   }
 
   /** Discards the cached quotas of a failed commit, because they may be stale. */

@@ -68,15 +68,14 @@ function generationsOf(status: holdfast.v1.StatusReply): Map<number, number> {
 
 /**
  * Replaces as many lost replicas as the write concern needs, and resolves to their number. Failures are left for the
- * next attempt. Rejects only with the signal's reason or when meta fails.
+ * next attempt. Rejects only with the signal's reason.
  */
 export async function replaceLostCopies(
   deps: RecopyDeps,
   writes: readonly ChunkWrite[],
+  isCurrent: (ack: Ack) => boolean,
   signal: AbortSignal,
 ): Promise<number> {
-  const generations = await refreshDisks(deps, signal)
-  const isCurrent = (ack: Ack): boolean => generations.get(ack.target.disk) === ack.generation
   let made = 0
   for (const write of writes) {
     const kept = write.acks.filter(isCurrent)

@@ -78,7 +78,9 @@ async function restorePage(
 ): Promise<{ readonly done: number; readonly failure: StoreError | undefined }> {
   const needed = neededAcks(upload.concern, deps.placements.domains.limited(upload.copies))
   const targets = targetsOf(disks)
-  const underReplicated = [...chunks.entries()].filter(([, { replicas }]) => {
+  const underReplicated = [...chunks.entries()].filter(([, { replicas, stripe }]) => {
+    // Repair looks after a staged stripe.
+    if (stripe !== 0) return false
     const current = replicas.filter(({ state }) => state === 'current').flatMap(({ disk }) => targets.get(disk) ?? [])
     const { domains, minZones } = deps.placements
     return domains.counted(current).count < needed || countZones(current) < Math.min(minZones, needed)

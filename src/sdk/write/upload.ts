@@ -19,13 +19,14 @@ import { asStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { WriteConcern } from '../../model/states.ts'
 import type { Env } from '../../ports/env.ts'
-import { type Piece, sizeOfBody } from './body.ts'
+import { sizeOfBody } from './body.ts'
 import type { BodyDeps, StoredBytes } from '../body/put-body.ts'
-import type { StripeCutter } from '../body/stripe-cutter.ts'
+import type { ParityMemory } from '../body/parity-memory.ts'
+import type { CutPiece, StripeCutter, StripeStart } from '../body/stripe-cutter.ts'
 import type { OrderedUpload } from '../body/upload-order.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
-import type { ByteBudget } from '../call/byte-budget.ts'
-import { ChunkWrite, neededAcks, type WriteDeps } from './replicas/chunk-write.ts'
+import { HeldChunk, type HeldDeps } from './held-chunk.ts'
+import { type ChunkToWrite, ChunkWrite, neededAcks, type WriteDeps } from './replicas/chunk-write.ts'
 import { isFencedWrite, retryFenced, type Stored, storedBy } from './fenced.ts'
 import type { Leases, LeaseUse } from './leases.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -36,13 +37,13 @@ import { type ChunkRef, restoreStaged } from './staged-copies.ts'
 import type { Trace } from '../call/trace.ts'
 import { largePutBytes } from '../transport/transfers.ts'
 import type { Body } from '../api/types.ts'
+import type { StripeWrite } from './stripes/stripe-write.ts'
+import { type PageEntry, stripeRefsOf, StripeWriter, type WrittenStripe } from './stripes/stripe-writer.ts'
 import { stragglerMs } from './replicas/write-policy.ts'
 
 /** Maximum attempts for a replayable body whose lease or disks were fenced. */
 const putTries = 3
 const stragglerCheckMs = 50
-/** Minimum budget charge per chunk, which also limits per-chunk overhead. */
-const chargeMin = 16 * 1024
 /**
  * Budget charge per byte of an in-memory body. Such bytes cost the client no memory, and more in flight share one
  * fsync. The total still fits a disk's write buffer (storage/engine/disk.ts). Applies only to write concern `all`:
@@ -57,14 +58,10 @@ const heldByCallerPart = 1 / 2
 const pageMs = 40
 const quickPages = 100
 
-export interface UploadDeps extends WriteDeps, Omit<BodyDeps, 'env'> {
+export interface UploadDeps extends WriteDeps, HeldDeps, Omit<BodyDeps, 'env'> {
   readonly meta: MetaCaller
   readonly version: ClusterVersion
   readonly leases: Leases
-  /** Bytes of chunks in flight, across all uploads. */
-  readonly budget: ByteBudget
-  /** Bytes of chunks that wait only for stragglers, across all uploads. */
-  readonly stragglers: ByteBudget
   readonly turns: PutLimiter
   /** Tracks work that continues after a call returns. `Store.close` waits for it. */
   readonly background: (work: Promise<void>) => void
@@ -83,6 +80,9 @@ export interface UploadOptions {
   /** Preflight check before sending `bytes` in total. Returns the allowed size, or rejects if the commit would. */
   readonly admit: (bytes: number) => number | Promise<number>
   readonly cutter: StripeCutter | undefined
+  readonly parity: ParityMemory
+  /** What the stripes of a staged page belong to. `uploadId` is empty unless the put is a part. */
+  readonly owner: { readonly bucket: string; readonly uploadId: string }
   /** Wraps each read from the body; see put-limiter.ts. */
   readonly sourced: <T>(chunk: Promise<T>) => Promise<T>
   readonly onProgress: ((bytes: number) => unknown) | undefined
@@ -100,6 +100,7 @@ export interface UploadedContent {
   readonly stagedPages: number
   readonly chunks: ChunkRef[]
   readonly blockSums?: Uint8Array | undefined
+  readonly stripes?: WrittenStripe[] | undefined
 }
 
 /** Number of chunks in the body; undefined when its size is unknown. */
@@ -186,11 +187,12 @@ export class Upload {
   readonly #scope: Scope
   readonly #lease: LeaseUse
   readonly #etag = new EtagBuilder()
-  readonly #running = new Set<ChunkWrite>()
+  readonly #running = new Set<ChunkWrite | StripeWrite>()
   readonly #startMs: number
   readonly #source: StoredBytes
   readonly #turn: OrderedUpload
-  #page: ChunkWrite[] = []
+  #page: PageEntry[] = []
+  #stripes: StripeWriter | undefined
   #staged = 0
   #stagedChunks = 0
   /** Lease of the last staged page. It keeps all staged pages alive. */
@@ -256,6 +258,7 @@ export class Upload {
       for (const one of cutter?.add(piece) ?? [piece]) await this.#send(one, part)
     }
     for (const one of cutter?.flush() ?? []) await this.#send(one, part)
+    this.#stripes?.end()
     if (this.#staged > 0 && this.#page.length > 0) this.#stagePage()
     if (this.#staged > 0) await this.#staging
     // An abort rejects these.
@@ -265,58 +268,75 @@ export class Upload {
     this.#isStored = true
   }
 
-  async #send(piece: Piece, part: number): Promise<void> {
+  async #send(piece: CutPiece, part: number): Promise<void> {
     if (this.#page.length === this.#options.chunksMax) throw tooManyTogether(this.#deps.chunkBytes)
     if (this.#page.length === limits.pageChunksMax) await this.#turnPage()
+    if (piece.starts !== undefined) await this.#beginStripe(piece.starts)
     const { bytes } = piece
-    const { env, budget, stragglers } = this.#deps
-    const sumInto = env.hasher.sumInto.bind(env.hasher)
+    const { hasher } = this.#deps.env
+    const sumInto = hasher.sumInto.bind(hasher)
     const blockSums = blockSumsOf(sumInto, bytes)
     const root = chunkRoot(sumInto, bytes.length, blockSums)
     this.#etag.add(bytes.length, root)
     this.#options.cutter?.hashed(blockSums)
-    const { copies, concern } = this.#options
-    const charge = Math.max(Math.ceil(bytes.length * part), chargeMin)
-    const lateCharge = Math.max(bytes.length, chargeMin)
-    await budget.take(charge, this.#scope.signal)
-    let straggling = false
-    // Slow replicas move to the straggler budget, freeing space for new chunks. If that is full, repair creates them.
-    const keepStragglers = (): boolean => {
-      if (straggling) return true
-      straggling = stragglers.tryTake(lateCharge)
-      if (straggling) budget.release(charge)
-      return straggling
-    }
-    let write: ChunkWrite
-    try {
-      const targets = await this.#deps.placements.take(copies, neededAcks(concern, copies), this.#scope.signal)
-      const { trace } = this.#options
+    const held = new HeldChunk(this.#deps, bytes.length, part, piece)
+    await held.take(this.#scope.signal)
+    const { trace } = this.#options
+    const chunkOf = (): ChunkToWrite => {
       const { lease, capabilities } = this.#lease
-      const chunk = { id: this.#lease.take(), lease, bytes, root, blockSums, trace, capabilities }
-      const { signal } = this.#scope
-      write = new ChunkWrite(this.#deps, chunk, { targets, copies, concern, signal, keepStragglers })
-    } catch (error) {
-      budget.release(charge)
-      throw error
+      return { id: this.#lease.take(), lease, bytes, root, blockSums, trace, capabilities }
     }
-    this.#page.push(write)
-    this.#running.add(write)
-    this.#follow(write, piece, () => (straggling ? stragglers.release(lateCharge) : budget.release(charge)))
-  }
-
-  /** Accounts for one chunk until its last target is done with it. */
-  #follow(write: ChunkWrite, piece: Piece, release: () => void): void {
-    write.met
+    const stripe = this.#stripes?.current
+    const isMember = stripe?.takes(bytes.length) === true
+    // The data members of a stripe are neighbours.
+    if (!isMember) this.#stripes?.end()
+    const entry = await (isMember ? stripe.add(chunkOf, held) : this.#replicate(chunkOf, held))
+    this.#page.push(entry)
+    entry.met
       .then(() => {
-        this.#stored += this.#source.isEncrypted ? plainLength(write.length) : write.length
-        this.#turn.leftBytes = Math.max(0, this.#turn.leftBytes - write.length)
+        this.#stored += this.#source.isEncrypted ? plainLength(entry.length) : entry.length
+        this.#turn.leftBytes = Math.max(0, this.#turn.leftBytes - entry.length)
         if (this.#options.onProgress !== undefined) this.#reportProgress()
       })
       .catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))
+  }
+
+  async #beginStripe(start: StripeStart): Promise<void> {
+    const { copies, parity: memory } = this.#options
+    const replicate = (chunk: ChunkToWrite, held: HeldChunk): Promise<ChunkWrite> => this.#replicate(() => chunk, held)
+    this.#stripes ??= new StripeWriter(this.#deps, {
+      copies,
+      lease: this.#lease,
+      memory,
+      signal: this.#scope.signal,
+      replicate,
+    })
+    const stripe = await this.#stripes.begin(start, limits.pageChunksMax - this.#page.length)
+    if (stripe !== undefined) this.#follow(stripe)
+  }
+
+  /** Takes over `held`. A chunk gets its id only when it has disks. */
+  async #replicate(chunkOf: () => ChunkToWrite, held: HeldChunk): Promise<ChunkWrite> {
+    const { copies, concern } = this.#options
+    const { signal } = this.#scope
+    try {
+      const targets = await this.#deps.placements.take(copies, neededAcks(concern, copies), signal)
+      const { keepStragglers } = held
+      const write = new ChunkWrite(this.#deps, chunkOf(), { targets, copies, concern, signal, keepStragglers })
+      this.#follow(write, () => held.release(write.tainted))
+      return write
+    } catch (error) {
+      held.release()
+      throw error
+    }
+  }
+
+  /** Counts the write as running until its last target is done with it. */
+  #follow(write: ChunkWrite | StripeWrite, release?: () => void): void {
+    this.#running.add(write)
     write.settled
       .then(() => {
-        release()
-        if (!write.tainted) piece.recycle()
+        release?.()
         this.#running.delete(write)
         if (this.#running.size === 0) this.#onQuiet?.()
       })
@@ -336,6 +356,7 @@ export class Upload {
   }
 
   async #turnPage(): Promise<void> {
+    this.#stripes?.end()
     await this.#staging // at most one page waits to be staged while the next one fills
     this.#stagePage()
     await this.#lease.turnPage(this.#scope.signal)
@@ -350,7 +371,7 @@ export class Upload {
     this.#staging.catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))
   }
 
-  async #stage(writes: readonly ChunkWrite[], page: number, lease: number): Promise<void> {
+  async #stage(writes: readonly PageEntry[], page: number, lease: number): Promise<void> {
     for (const write of writes) await withSignal(write.met, this.#scope.signal)
     const { signal } = this.#scope
     await this.retryFenced(writes, () =>
@@ -359,21 +380,29 @@ export class Upload {
         lease,
         writes.map((write) => write.ref()),
         signal,
+        stripeRefsOf(writes),
       ),
     )
     this.#stagedChunks += writes.length
   }
 
-  async #sendPage(page: number, lease: number, chunks: readonly ChunkRef[], signal: AbortSignal): Promise<void> {
-    const { commitId, copies, concern, trace } = this.#options
-    const request = { commitId, lease, page, chunks: [...chunks], copies, write: concern }
+  async #sendPage(
+    page: number,
+    lease: number,
+    chunks: readonly ChunkRef[],
+    signal: AbortSignal,
+    stripes: WrittenStripe[] = [],
+  ): Promise<void> {
+    const { commitId, copies, concern, trace, owner } = this.#options
+    const coded = stripes.length > 0 && { stripes, ...owner }
+    const request = { commitId, lease, page, chunks: [...chunks], copies, write: concern, ...coded }
     this.#lease.stagedUpload = commitId
     await this.#deps.meta.call('stagePage', request, { signal, trace })
     this.#stagedLease = lease
   }
 
   /** Sends a page or commit, retrying if replicas were lost. `writes` is empty for the commit of staged pages. */
-  retryFenced<T>(writes: readonly ChunkWrite[], commit: () => Promise<T>): Promise<T> {
+  retryFenced<T>(writes: readonly PageEntry[], commit: () => Promise<T>): Promise<T> {
     const stored = writes.length > 0 ? storedBy(this.#deps, writes) : this.#stagedPages()
     return retryFenced(this.#deps, this.#scope.signal, stored, commit)
   }
@@ -392,7 +421,7 @@ export class Upload {
   }
 
   /** The chunks listed in the commit itself; none if pages were staged. */
-  get named(): readonly ChunkWrite[] {
+  get named(): readonly PageEntry[] {
     return this.#staged > 0 ? [] : this.#page
   }
 
@@ -435,6 +464,7 @@ export class Upload {
       stagedPages: this.#staged,
       chunks: this.#staged > 0 ? [] : this.#page.map((write) => write.ref()),
       blockSums: this.#options.cutter?.blockSums(),
+      stripes: this.#stripes && stripeRefsOf(this.named),
     }
   }
 
@@ -450,6 +480,7 @@ export class Upload {
   /** Ends the upload. With a failure, all running writes are cancelled immediately. */
   async close(failure: StoreError | undefined): Promise<void> {
     if (failure !== undefined) this.#scope.abort(failure)
+    this.#stripes?.end()
     // Detach from the caller's signal, so that a later abort does not cancel the stragglers.
     this.#scope.close()
     if (!this.isQuiet) await this.drain()

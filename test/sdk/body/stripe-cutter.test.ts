@@ -15,7 +15,14 @@ const full = new Uint8Array(4 * MiB)
 
 function cutterOf(options: Partial<CutOptions>): StripeCutter {
   const allowances = { extra: { left: 448 }, holdable: { left: 16 } }
-  return new StripeCutter({ width: () => 4, size: undefined, part: 1, gathering: undefined, ...allowances, ...options })
+  return new StripeCutter({
+    policy: () => ({ k: 4, m: 0 }),
+    size: undefined,
+    part: 1,
+    gathering: undefined,
+    ...allowances,
+    ...options,
+  })
 }
 
 function lengthsOf(size: number, options: Partial<CutOptions> = {}): number[] {
@@ -76,7 +83,7 @@ describe('cutting a put for stripes', () => {
       [10, 4],
     ] as const) {
       for (const size of sizes.slice(0, 30)) {
-        expect(spaceOf(lengthsOf(size, { width: () => k }), k, m), `${size} at ${k}+${m}`).to.be.below(
+        expect(spaceOf(lengthsOf(size, { policy: () => ({ k, m: 0 }) }), k, m), `${size} at ${k}+${m}`).to.be.below(
           1.05 + m / k + (m * 65_536) / size,
         )
       }
@@ -85,7 +92,7 @@ describe('cutting a put for stripes', () => {
 
   it('leaves small objects, full stripes, large objects and late parts whole', () => {
     expect(lengthsOf(999_999)).to.have.length(1)
-    expect(lengthsOf(3 * MiB, { width: () => 0 })).to.have.length(1)
+    expect(lengthsOf(3 * MiB, { policy: () => ({ k: 0, m: 0 }) })).to.have.length(1)
     expect(lengthsOf(32 * MiB)).to.have.length(8)
     expect(lengthsOf(3001 * MiB, { size: undefined })).to.have.length(751)
     expect(lengthsOf(8 * MiB, { part: 100 })).to.have.length(2)

@@ -38,9 +38,10 @@ import type { WatchedWrite, WritePolicy } from './write-policy.ts'
 /** How long a write with concern `all` searches for a replacement disk when no node is expected back. */
 const writeAllTimeoutMs = 5_000
 /** Attempts on an overloaded target before it is replaced. */
-const overloadTries = 6
+export const overloadTries = 6
 /** On a shared link, a straggler needs about as long as the quorum did. A much slower one must not hold up all uploads. */
-const [movingMinMs, movingFactor] = [1_500, 8]
+export const movingMinMs = 1_500
+export const movingFactor = 8
 
 export interface WriteDeps {
   readonly env: Env

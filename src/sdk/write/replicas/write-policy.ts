@@ -95,7 +95,7 @@ export class WritePolicy {
     return this.#small.time.lateMs
   }
 
-  #kind({ length }: WatchedWrite): Kind {
+  #kind({ length }: Pick<WatchedWrite, 'length'>): Kind {
     return length <= smallBytes ? this.#small : this.#large
   }
 
@@ -133,7 +133,7 @@ export class WritePolicy {
   }
 
   /** Records an acknowledgement that took `tookMs`. `isPrompt`: it came soon after the bytes, however long those took. */
-  stored(write: WatchedWrite, disk: number, tookMs: number, isPrompt: boolean): void {
+  stored(write: Pick<WatchedWrite, 'length'>, disk: number, tookMs: number, isPrompt: boolean): void {
     const { time } = this.#kind(write)
     time.observe(tookMs)
     this.#retries.succeeded()
@@ -207,6 +207,11 @@ export class WritePolicy {
     seen.isUnresponsive ||=
       this.#clock.monotonicMs() - Math.max(askedMs, seen.heardMs) >= unresponsiveMs + allowanceMs(this.#clock)
     return seen.isUnresponsive
+  }
+
+  /** For how long the disk has acknowledged nothing, since a write was asked of it at `askedMs`. */
+  silenceMs(disk: number, askedMs: number): number {
+    return this.#clock.monotonicMs() - Math.max(askedMs, this.#seen(disk).heardMs)
   }
 
   /** For a disk that is avoided already, the silence before `askedMs` counts too. */

@@ -16,6 +16,10 @@ export const volumeSnapshots: readonly Mutant[] = [
     'head.writer !== before.head.writer',
     'false',
   ]),
+  mutant('snapshot rule 1: a session resumes during a removal', 'sdk/volumes/snapshots/stop-writer.js', client, [
+    'attachment: withoutSessions(attachment)',
+    'attachment',
+  ]),
   mutant('snapshot rule 2: a damaged volume cannot be removed', removal, client, ["CORRUPT: 'damaged',", '']),
   mutant('snapshot rule 3: a volume is usable during its rollback', rollback, client, [
     "...fresh, state: 'creating'",

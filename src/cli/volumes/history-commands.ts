@@ -51,7 +51,7 @@ export async function showRemovedVolumes(run: Run): Promise<string> {
 async function remove(run: Run, name: string, flags: RemoveFlags): Promise<void> {
   const { force, now } = flags
   // Scripts have no terminal, and remove without a question.
-  const ask = run.json || force === true ? undefined : run.surroundings.prompt
+  const ask = run.json ? undefined : run.surroundings.prompt
   const beforeFinal = async (reason: FinalReason): Promise<void> => {
     if (ask === undefined) return
     const answer = await ask(`This cannot be undone: ${finalReasons[reason]}. Remove volume ${name}? [y/N] `)

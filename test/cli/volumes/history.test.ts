@@ -75,9 +75,13 @@ describe('holdfast volume rm', () => {
       await t.show('bucket undo photos 7d')
       await create(t)
       expect(await againstDelete(t)).to.match(/^partly: .*off for volumes/)
-      const answered = (answer: string) =>
-        runHoldfast(['volume', 'rm', 'vm1'], { connect: async () => t.connect(t.near, {}), prompt: async () => answer })
+      const answered = (answer: string, ...flags: string[]) =>
+        runHoldfast(['volume', 'rm', 'vm1', ...flags], {
+          connect: async () => t.connect(t.near, {}),
+          prompt: async () => answer,
+        })
       expect(await answered('')).to.include({ code: 4, out: '' })
+      expect(await answered('', '--force')).to.include({ code: 4, out: '' })
       expect((await answered('y')).out).to.equal('removed volume vm1; this cannot be undone: undo is off for it\n')
     }),
   )

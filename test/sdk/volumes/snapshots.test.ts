@@ -1,9 +1,11 @@
 /** The undo of a removal, rollback and schedules (docs/RULES.md, snapshot rules), against a store in memory. */
 
 import { expect } from 'chai'
+import { StoreError } from '../../../src/model/errors.ts'
 import type { Volumes } from '../../../src/sdk/api/volume-types.ts'
 import { codeOf } from '../../support/outcomes.ts'
-import { filled, type Rig, simulate, volumeBytes } from './rig.ts'
+import { filled, type Rig, simulate, store, volumeBytes } from './rig.ts'
+import { Machine } from './sessions/machine.ts'
 
 const hourMs = 3_600_000
 
@@ -69,6 +71,24 @@ function writeDuringSnapshot(rig: Rig, other: Volumes): Volumes {
   return volumes
 }
 
+/** `work` returns the snapshot that it has saved. Its client is slow, so that the session has time to resume. */
+function forceOutSession(work: (volumes: Volumes) => Promise<string | null>): Promise<void> {
+  return simulate(async (rig) => {
+    await prepare(rig)
+    const session = await new Machine(rig, 'a').begin()
+    let flushed = 2
+    const writing = async (): Promise<void> => {
+      for (; ; await rig.sleep(100)) await store(session, 0, 1, flushed + 1).then(() => flushed++)
+    }
+    const ended = codeOf(writing())
+    const { volumes, port } = rig.client()
+    port.delayMs = () => 100
+    const saved = await work(volumes)
+    expect(await ended).to.equal('FENCED')
+    expect((await rig.stored(saved ?? ''))[0]).to.equal(flushed)
+  })
+}
+
 describe('the removal of a volume', () => {
   it('can be undone, at whichever commit its client is killed (snapshot rule 1)', () =>
     atEachCommit(
@@ -82,12 +102,35 @@ describe('the removal of a volume', () => {
       },
     ))
 
-  it('keeps what another client wrote during its snapshot (snapshot rule 1)', () =>
+  for (const force of [false, true]) {
+    it(`keeps what another client wrote during its snapshot, with force ${force} (snapshot rule 1)`, () =>
+      simulate(async (rig) => {
+        const volumes = await prepare(rig)
+        const { keptAs } = await writeDuringSnapshot(rig, volumes).remove('v', { force })
+        await expectFilled(rig, keptAs, 3)
+        expect(await readyOf(volumes)).to.deep.equal([keptAs])
+      }))
+  }
+
+  it('keeps the last flush of a session that it forces out (snapshot rule 1)', () =>
+    forceOutSession(async (volumes) => (await volumes.remove('v', { force: true })).keptAs))
+
+  it('waits for space that is away, and is not made final by a shortage (snapshot rule 2)', () =>
     simulate(async (rig) => {
-      const volumes = await prepare(rig)
-      const { keptAs } = await writeDuringSnapshot(rig, volumes).remove('v')
-      await expectFilled(rig, keptAs, 3)
-      expect(await readyOf(volumes)).to.deep.equal([keptAs])
+      await prepare(rig)
+      const { volumes, port } = rig.client()
+      const commit = port.commit.bind(port)
+      const refuse = (error: StoreError, untilMs: number): void => {
+        port.commit = (changes, options) =>
+          changes[0]?.key.includes('/@') && rig.world.nowMs < untilMs ? Promise.reject(error) : commit(changes, options)
+      }
+      const away = new StoreError('NO_SPACE', 'away', { details: { retryAfterMs: 1000 } })
+      for (const error of [new StoreError('NO_SPACE', 'full'), new StoreError('QUOTA_EXCEEDED', 'full'), away]) {
+        refuse(error, Number.POSITIVE_INFINITY)
+        expect(await volumes.remove('v', { force: true }).catch(String)).to.include('--now')
+      }
+      refuse(away, rig.world.nowMs + 20_000)
+      await expectFilled(rig, (await volumes.remove('v')).keptAs, 2)
     }))
 
   it('keeps the last flush of a client that it forces out', () =>
@@ -162,6 +205,9 @@ describe('a rollback', () => {
       await expectFilled(rig, savedAs, 3)
       await expectFilled(rig, 'v', 1)
     }))
+
+  it('saves the last flush of a session that it forces out (snapshot rule 3)', () =>
+    forceOutSession(async (volumes) => (await volumes.rollback('v@old', { force: true })).savedAs))
 
   it('gives the volume a writer that no earlier client has (snapshot rule 3)', () =>
     simulate(async (rig) => {

@@ -1,27 +1,30 @@
 /**
  * Removes a volume, and first keeps it as `VOLUME@removed-TIME` for the cluster's period of undo.
  *
- * Invariants: the volume is marked as deleted only after that snapshot is complete. No lasting refusal of the snapshot
- * prevents the removal, and the result says what was kept.
+ * Invariants: the volume is marked as deleted only after that snapshot is complete. Damage or a key that may not take
+ * it does not prevent the removal, and the result says what was kept.
  */
 
 import { takesDefault } from '../../../core/meta/undo/read.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../../model/errors.ts'
 import { expiringVersion } from '../../../model/volumes.ts'
+import { sleep } from '../../call/scope.ts'
 import type { EngineEnv } from '../engine/state.ts'
 import { entryOf, hasCode, type VolumeRecords } from '../heads.ts'
 import { cleanUp, prepareDeletion, remove } from '../lifecycle.ts'
+import { isFull } from '../outages.ts'
 import { findEntry } from '../unreadable.ts'
 import { askCluster, takeExpiring } from './expiring.ts'
 import { checkNotWritten, isWritten, stopWriter } from './stop-writer.ts'
 import type { FinalReason, RemoveVolumeOptions, VolumeRemoval } from '../../api/volume-types.ts'
 
 const attemptsMax = 3
+/** How long the snapshot waits for space that is only away. */
+const spaceWaitMs = 60_000
+const spacePollMs = 2_000
 const lasting: Partial<Record<ErrorCode, FinalReason>> = {
   CORRUPT: 'damaged',
   DATA_LOST: 'damaged',
-  NO_SPACE: 'refused',
-  QUOTA_EXCEEDED: 'refused',
   PERMISSION_DENIED: 'refused',
 }
 
@@ -48,26 +51,44 @@ async function keptIn(
   return kept?.state === 'ready' && kept.expiry ? { keptAs: kept.name, keptUntilMs: kept.expiry.untilMs } : undefined
 }
 
+/** The snapshot counts in no quota, and may use the reserve of a full metadata disk. So no shortage makes a removal final. */
+async function keep(
+  env: EngineEnv,
+  records: VolumeRecords,
+  period: Period,
+  signal: AbortSignal,
+): Promise<VolumeRecords | FinalReason> {
+  for (let waitedMs = 0; ; waitedMs += spacePollMs) {
+    try {
+      return await takeExpiring(env, records, { ...period, kind: 'removed' }, signal)
+    } catch (cause) {
+      const { code, message } = asStoreError(cause, `keep volume ${records.name}`)
+      const reason = lasting[code]
+      if (reason !== undefined) return reason
+      if (code !== 'NO_SPACE' && code !== 'QUOTA_EXCEEDED') throw cause
+      if (isFull(cause) || waitedMs >= spaceWaitMs) {
+        const advice = 'try again later, or remove it permanently (--now)'
+        throw new StoreError(code, `undo cannot keep volume ${records.name} (${message}): ${advice}`, { cause })
+      }
+      await sleep(env.clock, spacePollMs, signal)
+    }
+  }
+}
+
 /** Throws CHANGED if another client has used the volume since its snapshot began. */
 async function keepAndRemove(
   env: EngineEnv,
   records: VolumeRecords,
-  { force, ...period }: Period & { readonly force: boolean },
+  period: Period,
   signal: AbortSignal,
 ): Promise<VolumeRemoval | FinalReason> {
-  let snapshot: VolumeRecords
-  try {
-    snapshot = await takeExpiring(env, records, { ...period, kind: 'removed' }, signal)
-  } catch (error) {
-    const reason = lasting[asStoreError(error, `keep volume ${records.name}`).code]
-    if (reason === undefined) throw error
-    return reason
-  }
+  const snapshot = await keep(env, records, period, signal)
+  if (typeof snapshot === 'string') return snapshot
   const keptAs = snapshot.name
   let isStale = false
   const check = (now: VolumeRecords): void => {
-    isStale = now.head.state === 'ready' && isWritten(records, now, force)
-    checkNotWritten(records, now, force)
+    isStale = now.head.state === 'ready' && isWritten(records, now)
+    checkNotWritten(records, now)
   }
   await remove(env, records.name, signal, check, keptAs).catch(async (error: unknown) => {
     // After any other failure, the volume may be marked as deleted.
@@ -88,8 +109,8 @@ async function removeOnce(
   let outcome: Period | FinalReason | VolumeRemoval = now ? 'asked' : await periodOf(env, found, signal)
   if (typeof outcome !== 'string') {
     const stopped = await stopWriter(env, found, check, signal)
-    mayDelete = (later) => checkNotWritten(stopped, later, force)
-    outcome = await keepAndRemove(env, stopped, { ...outcome, force }, signal)
+    mayDelete = (later) => checkNotWritten(stopped, later)
+    outcome = await keepAndRemove(env, stopped, outcome, signal)
     if (typeof outcome !== 'string') return outcome
   }
   // An interrupted removal has kept the volume already.

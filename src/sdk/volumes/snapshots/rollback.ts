@@ -72,7 +72,7 @@ async function save(job: Job, found: VolumeRecords): Promise<{ stopped: VolumeRe
 
 /** Makes this client the writer of the volume in the state `creating`. */
 async function begin(job: Job): Promise<VolumeRecords> {
-  const { env, name, source, force, signal } = job
+  const { env, name, source, signal } = job
   const found = await findRecords(env, name, signal)
   if (found === undefined) {
     const head = newHead(env, { ...source.head, readOnly: false, source: source.name }, 'creating')
@@ -90,7 +90,7 @@ async function begin(job: Job): Promise<VolumeRecords> {
   // The lists of removed volumes tell by the source which ones are back.
   const origin = entryOf(source).expiry?.kind === 'removed' && { source: source.name }
   const records = await changeHead(env, name, signal, (now) => {
-    checkNotWritten(stopped, now, force)
+    checkNotWritten(stopped, now)
     const fresh = { id: randomToken(env), writer, attachment: null, holds: [], keptAs: undefined }
     return { ...fresh, state: 'creating', ...origin, readOnly: false, rollback: { to: source.name, saved } }
   })

@@ -151,6 +151,17 @@ describe('expiring snapshots on the leader', () => {
     expect(await kept()).to.deep.equal([])
   })
 
+  it('keep a removed volume with full disks, an exceeded quota and a full metadata disk (snapshot rule 2)', async () => {
+    const { site, cluster, store, create, remove } = await start(8)
+    await create('v', 2)
+    await site.fill()
+    await cluster.run(store.admin.quotas.set('.volumes', { bytesMax: 1, objectsMax: 1 }))
+    cluster.metas[0]!.device.fill(2 ** 23)
+    await cluster.pass(minuteMs)
+    expect(await cluster.run(store.volumes.create('w', { size: 1 }).catch(String))).to.include('metadata disk')
+    expect(await remove('v')).to.include('v@removed-')
+  })
+
   it('count in no quota, and take no new data (snapshot rule 5)', async () => {
     const { cluster, store, create, remove } = await start(100)
     const { storedBytes: bytes, objects } = await create('v', 2)

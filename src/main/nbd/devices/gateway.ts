@@ -21,6 +21,7 @@ import { runProgram, serviceOwner } from '../../server/systemd/system.ts'
 import { installUnits } from '../../server/systemd/units.ts'
 import { gatewaySessions, sessionPaths } from '../sessions/control.ts'
 import { orElse } from './kernel.ts'
+import { cancelDetach } from './relay.ts'
 
 export const sessionsDir = '/run/holdfast-volumes'
 const gatewayUnit = 'holdfast-volumes.service'
@@ -89,7 +90,7 @@ function saveAccess({ variables, ca }: Access): boolean {
   return true
 }
 
-/** Resolves to warnings. An installed key stays in use, also on a server. */
+/** Precedes each attach, and resolves to warnings. An installed key stays in use, also on a server. */
 export async function prepareGateway(volume: string, key: string | undefined, signal: AbortSignal): Promise<string[]> {
   const hasKey = /^HOLDFAST_ACCESS_KEY=/m.test(textOf(variablesPath))
   const access = key === undefined ? (hasKey ? undefined : serverAccess()) : await keyAccess(key, volume, signal)
@@ -103,6 +104,7 @@ export async function prepareGateway(volume: string, key: string | undefined, si
   const warnings = installUnits('/', units)
   if ((await runProgram('systemctl', 'show', '--property=NeedDaemonReload', '--value', gatewayUnit)) !== 'no')
     await runProgram('systemctl', 'daemon-reload')
+  await cancelDetach(volume)
   if (hasChanged) await runProgram('systemctl', 'try-restart', gatewayUnit)
   return warnings
 }

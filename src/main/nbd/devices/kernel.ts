@@ -5,7 +5,7 @@
  */
 
 import { closeSync, constants, existsSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs'
-import { readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { chmodSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { runProgram } from '../../server/systemd/system.ts'
 
 /** With systemd's prefix, a rule comes before 99-systemd.rules, which announces the link to fstab's mounts. */
@@ -25,12 +25,26 @@ export function orElse<T>(read: () => T, fallback: T): T {
   }
 }
 
+/** Other users must reach what is in it, whatever root's umask is. */
+export function makeOpenFolder(path: string): void {
+  mkdirSync(path, { recursive: true })
+  chmodSync(path, 0o755)
+}
+
 export function processIds(): string[] {
   return readdirSync('/proc').filter((name) => /^\d+$/.test(name))
 }
 
 export function processName(pid: string): string {
   return orElse(() => readFileSync(`/proc/${pid}/comm`, 'utf8').trim(), '')
+}
+
+/** A QEMU that has this socket among its arguments. */
+export function guestOf(socket: string): string | undefined {
+  const isGuest = (pid: string): boolean =>
+    /qemu|kvm/.test(processName(pid)) && orElse(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8'), '').includes(socket)
+  const pid = processIds().find(isGuest)
+  return pid && `${processName(pid)} (pid ${pid})`
 }
 
 /** The highest first, because people and their scripts start at nbd0. */
@@ -90,7 +104,7 @@ export function capDirtyPages(device: string, isCapped: boolean): void {
 }
 
 export async function addLink(volume: string, device: string): Promise<void> {
-  mkdirSync('/dev/holdfast', { recursive: true, mode: 0o755 })
+  makeOpenFolder('/dev/holdfast')
   rmSync(linkOf(volume), { force: true })
   symlinkSync(`../${device}`, linkOf(volume))
   if (!hasUdev()) return

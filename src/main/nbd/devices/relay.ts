@@ -3,13 +3,23 @@
  * For a URI the unit only detaches the volume at a shutdown.
  */
 
-import { existsSync, mkdirSync, readFileSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { existsSync, readFileSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { writePrivate } from '../../../config/private-file.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { SessionInfo } from '../../../model/gateways/volume-sessions.ts'
 import { runProgram } from '../../server/systemd/system.ts'
-import { addLink, capDirtyPages, isConnected, nbdDevices, orElse, removeLink, userOf } from './kernel.ts'
+import {
+  addLink,
+  capDirtyPages,
+  guestOf,
+  isConnected,
+  makeOpenFolder,
+  nbdDevices,
+  orElse,
+  removeLink,
+  userOf,
+} from './kernel.ts'
 
 /** Also in deploy/holdfast-volume-unit and deploy/holdfast-libvirt-hook. */
 const attachedDir = '/run/holdfast-attached'
@@ -58,6 +68,23 @@ export function userOfRelay({ volume, kind, device, pid }: Relay, session?: Sess
   return hasClient ? 'a guest or another client is connected' : undefined
 }
 
+/** QEMU connects again to a socket that has ended under it, and would so reach the next session. */
+export function checkNoOldGuest(volume: string): void {
+  const guest = guestOf(socketOf(volume))
+  if (guest === undefined) return
+  const message = `${guest} has used an earlier attachment of volume ${volume}, and would connect again: stop it first`
+  throw new StoreError('CONDITION_FAILED', message, { details: { reason: 'attached' } })
+}
+
+/** Ends the detach that the hook for libvirt has left running in an outage. */
+export async function cancelDetach(volume: string): Promise<void> {
+  const unit = `holdfast-detach@${volume}.service`
+  await runProgram('systemctl', 'stop', unit).catch(async (error: unknown) => {
+    // It seldom exists.
+    if ((await runProgram('systemctl', 'show', '--property=MainPID', '--value', unit)) !== '0') throw error
+  })
+}
+
 /** The link is made atomically, so two commands never get one device. */
 function claimDevice(volume: string): string {
   const claim = (device: string): boolean => orElse(() => (symlinkSync(volume, claimOf(device)), true), false)
@@ -72,7 +99,8 @@ function claimDevice(volume: string): string {
 /** Resolves when the device or the socket can be used. If it rejects, `stopRelay` removes what is left. */
 export async function startRelay(session: SessionInfo, kind: RelayKind, signal: AbortSignal): Promise<Relay> {
   const { volume, exportName, isReadOnly } = session
-  mkdirSync(attachedDir, { recursive: true, mode: 0o755 })
+  if (kind === 'socket') checkNoOldGuest(volume)
+  makeOpenFolder(attachedDir)
   const device = kind === 'device' ? claimDevice(volume) : undefined
   const lines = [`KIND=${kind}`, `EXPORT=${exportName}`, `DEVICE=${device ?? ''}`, `READ_ONLY=${isReadOnly ? 1 : ''}`]
   writePrivate(fileOf(volume), `${lines.join('\n')}\n`, renameSync)

@@ -5,6 +5,8 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 const client: Finder = { by: 'test', file: 'test/sdk/volumes/snapshots.test.js' }
 const decisions: Finder = { by: 'test', file: 'test/core/volume/expiry.test.js' }
 const leader: Finder = { by: 'test', file: 'test/meta/control/volumes/snapshots.slow.test.js' }
+const restored: Finder = { by: 'test', file: 'test/archive/refill/volume-snapshots.test.js' }
+const writer: Finder = { by: 'test', file: 'test/meta/control/volumes/writer-room.test.js' }
 
 const removal = 'sdk/volumes/snapshots/removal.js'
 const rollback = 'sdk/volumes/snapshots/rollback.js'
@@ -33,7 +35,7 @@ export const volumeSnapshots: readonly Mutant[] = [
     'counted.has(snapshot)',
     'false',
   ]),
-  mutant('snapshot rule 4: snapshots expire by the clock', passes, leader, [
+  mutant('snapshot rule 4: snapshots expire by the clock', passes, restored, [
     'context.confirmedMs()',
     'context.env.clock.wallMs()',
   ]),
@@ -49,7 +51,7 @@ export const volumeSnapshots: readonly Mutant[] = [
     'isTooLarge(freed, needs)',
     'false',
   ]),
-  mutant('snapshot rule 5: a writer leaves dead data to a snapshot', 'meta/control/volumes/writer-room.js', leader, [
+  mutant('snapshot rule 5: a writer leaves dead data to a snapshot', 'meta/control/volumes/writer-room.js', writer, [
     'Number(isKept)',
     '0',
   ]),

@@ -185,7 +185,10 @@ describe('a rollback', () => {
       (volumes) => volumes.rollback('v@old'),
       async (rig, volumes) => {
         const { state, rollingBackTo } = await volumes.info('v')
-        if (state === 'ready') expect(new Set(await rig.stored()).size).to.equal(1)
+        // So small a volume changes in one commit, and its content would not show a rollback that is under way.
+        const { rollback } = JSON.parse(rig.store.get('v/head').text) as { rollback?: object }
+        expect(state).to.equal(rollback === undefined ? 'ready' : 'creating')
+        if (state === 'ready') expect([...new Set(await rig.stored())].join()).to.be.oneOf(['1', '2'])
         else expect([rollingBackTo, await codeOf(volumes.open('v'))]).to.deep.equal(['v@old', 'CONDITION_FAILED'])
         await volumes.rollback('v@old')
         await expectFilled(rig, 'v', 1)

@@ -124,6 +124,12 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
     await other.run(`qemu-io -f raw -c 'read -P 7 0 1M' "$(holdfast volume attach data --no-device --force)"`)
     await expectRefused(server, `qemu-io -f raw -c 'write -P 8 0 1M' -c flush '${uri.trim()}'`, 'Input/output error')
     await server.attempt('holdfast volume detach data')
+    // --force also ends a migration, on the machine that waits.
+    await server.run('holdfast volume attach data --no-device --incoming')
+    await server.run('holdfast volume attach data --no-device --force')
+    expect(await machineWith('data')).to.equal('alpha')
+    await other.run('holdfast volume attach data --no-device --force')
+    await server.attempt('holdfast volume detach data')
     expect(await machineWith('data')).to.equal('beta')
     await expectRefused(other, 'apt-get remove -y holdfast', 'attached volumes: data')
     await other.run('holdfast volume detach data; [ -z "$(ls /run/holdfast-attached)" ]')

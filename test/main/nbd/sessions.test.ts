@@ -228,5 +228,7 @@ describe('the sessions of holdfast nbd', function () {
     const standby = await there.control.begin('moved', { incoming: true })
     expect(standby.state).to.equal('standby')
     expect(await there.control.begin('moved', { force: true })).to.include({ isNew: true, state: 'active' })
+    // The first gateway may have had no heartbeat since, and must not report its session as alive.
+    expect(await codeOf(here.control.begin('moved'))).to.equal('CONDITION_FAILED')
   })
 })

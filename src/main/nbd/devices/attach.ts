@@ -52,11 +52,18 @@ function kindOf(volume: string, { device, socketFor, boot, force, incoming }: At
 }
 
 /** Resolves to the relay that the volume keeps. Removes one that has failed, unless its user could reach the next. */
-async function keptRelay(volume: string, kind: RelayKind, signal: AbortSignal): Promise<Relay | undefined> {
+async function keptRelay(
+  volume: string,
+  kind: RelayKind,
+  force: boolean,
+  signal: AbortSignal,
+): Promise<Relay | undefined> {
   const relay = await findRelay(volume)
   if (relay === undefined) return undefined
   const session = (await callGateway(signal, (sessions) => sessions.list())).find((one) => one.volume === volume)
-  const works = relay.pid !== 0 && session?.exportName === relay.exportName && session.state !== 'dead'
+  // --force replaces the waiting session of a migration.
+  const ends = session?.state === 'dead' || (force && session?.state === 'standby')
+  const works = relay.pid !== 0 && session?.exportName === relay.exportName && !ends
   const user = userOfRelay(relay, session)
   // A second guest must not get the socket of the first.
   if (works && relay.kind === kind && (kind !== 'socket' || user === undefined)) return relay
@@ -91,12 +98,14 @@ export async function attachVolume(
   if (kind === 'socket') await checkQemuNbd()
   for (const warning of await prepareGateway(volume, flags.key, signal)) warn(warning)
   await startGateway()
-  const kept = await keptRelay(volume, kind, signal)
+  const kept = await keptRelay(volume, kind, force === true, signal)
   const session = await callGateway(signal, (sessions) => sessions.begin(volume, { force, incoming, signal }))
   try {
-    if (kept === undefined) await startRelay(session, kind, signal)
-    else if (kept.exportName !== session.exportName)
-      throw new StoreError('CONDITION_FAILED', `volume ${volume} was taken over meanwhile: repeat the command`)
+    if (kept?.exportName !== session.exportName) {
+      // The gateway may have found only now that the kept relay's session was replaced.
+      await keptRelay(volume, kind, false, signal)
+      await startRelay(session, kind, signal)
+    }
   } catch (error) {
     await undo(session).catch(() =>
       warn(`volume ${volume} may stay attached: run "sudo holdfast volume detach ${volume}"`),

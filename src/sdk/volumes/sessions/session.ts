@@ -22,7 +22,7 @@ import type { OpenVolume } from '../open-volume.ts'
 import { retryOutages } from '../outages.ts'
 import { Gate } from './gate.ts'
 import { Keeper } from './keeper.ts'
-import { roleOf, without } from './roles.ts'
+import { isHolder, roleOf, without } from './roles.ts'
 import type { Death, SessionIdentity, Spool } from './spool.ts'
 
 /** The session flushes by itself after this share of the spool's limit, so that writers seldom wait. */
@@ -147,7 +147,11 @@ export class VolumeSession implements Volume {
    */
   async standAlone(force: boolean, signal: AbortSignal): Promise<void> {
     const { id } = this.identity
-    const change = ({ head: { attachment } }: VolumeRecords): Partial<Head> | undefined => {
+    const change = (now: VolumeRecords): Partial<Head> | undefined => {
+      const { attachment } = now.head
+      // An idle session would learn of a takeover only at its next heartbeat. The count of a named one may have grown since this read.
+      const role = isHolder(now.head, id) || attachment?.standby?.id === id ? 'holder' : roleOf(now, this.#spool)
+      if (typeof role !== 'string') this.#die(role)
       if (attachment?.session === undefined || attachment.standby === undefined) return undefined
       const { standby, ...alone } = attachment
       const isStandby = standby.id === id

@@ -64,7 +64,7 @@ async function startLibvirt(debian: Debian, initrd: string): Promise<void> {
       'host_uuid_source = "machine-id"' >/etc/libvirt/libvirtd.conf
     printf '%s\\n' 'security_driver = "none"' 'cgroup_controllers = []' 'namespaces = []' 'stdio_handler = "file"' \\
       'remember_owner = 0' 'migration_host = "${debian.address}"' >/etc/libvirt/qemu.conf
-    ${manual.match(/^sudo (mkdir|ln) .*libvirt\/hooks.*$/gm)?.join('\n')}
+    ${manual.match(/^sudo install .*libvirt\/hooks.*$/m)?.[0]}
     systemd-run --unit libvirtd --setenv LIBVIRT_LOG_OUTPUTS=3:stderr libvirtd --listen`)
   await debian.run('virsh list', 60_000)
 }
@@ -136,12 +136,39 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
     expect(await machineWith('data')).to.equal(undefined)
   })
 
+  it('lets no second user in after --incoming, and serves a snapshot whose name has a time', async () => {
+    await server.run('holdfast volume attach data --no-device')
+    await other.run('holdfast volume attach data --no-device --incoming')
+    await expectRefused(other, 'holdfast volume attach data --no-device', 'a migration shares it with "alpha"')
+    await other.run('holdfast volume attach data --no-device --force; holdfast volume detach data')
+    await server.attempt('holdfast volume detach data')
+    const done = await server.run('holdfast volume snapshot data now >&2; holdfast volume rollback data@now')
+    const saved = /data@before-\S+Z/.exec(done)?.[0]
+    await server.run(`qemu-io -r -f raw -c 'read -P 7 0 1M' "$(holdfast volume attach ${saved} --socket-for root)"
+      holdfast volume detach ${saved}`)
+  })
+
+  it('pauses a writer whose key is refused, until a new key is given', async () => {
+    const uri = (await other.run('holdfast volume attach data --no-device')).trim()
+    const image = `'json:{"driver":"nbd","path":"${uri.split('socket=')[1]}","export":"${/data\/\w+/.exec(uri)?.[0]}","reconnect-delay":600}'`
+    const hasWaited = (): Promise<string> =>
+      other.run('journalctl -u holdfast-volumes | grep "waits for the cluster"', 30_000)
+    await server.run('holdfast user add hv2 --volumes --save hv2; holdfast user disable hv1')
+    cpSync(server.path('/root/hv2'), other.path('/root/hv2'), { recursive: true })
+    await hasWaited()
+    const writing = other.attempt(`qemu-io -c 'write -P 9 0 1M' -c flush -c 'read -P 9 0 1M' ${image}`)
+    await other.run('grep -q " 03 .*/nbd.sock" /proc/net/unix', 30_000)
+    expect(await other.run('holdfast volume attach data --no-device --key hv2')).to.include(uri)
+    expect(await writing).to.include({ code: 0 })
+    await other.run('holdfast volume detach data')
+  })
+
   it('attaches a guest of libvirt at its start, and refuses a second one', async () => {
     const script = `mount -t ext4 -o errors=remount-ro /dev/vda /mnt\n${writeFiles}`
     const initrd = await makeInitrd(files as GuestFiles, folder, { script })
     await Promise.all([startLibvirt(server, initrd), startLibvirt(other, initrd)])
     for (const one of [server, other]) writeFileSync(one.path('/root/guest.xml'), domain())
-    await server.run('virsh create guest.xml')
+    await server.run('chmod 700 /run/holdfast-attached; virsh create guest.xml')
     await expectRefused(other, 'virsh create guest.xml', 'alpha')
     await expectRefused(server, 'sed s/guest/twin/ guest.xml >twin.xml; virsh create twin.xml', 'is connected')
     await untilMoreSynced(serial, 3)
@@ -177,6 +204,21 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
     await server.run('virsh destroy guest; holdfast volume export vm1 vm1.raw')
     cpSync(server.path('/root/vm1.raw'), join(folder, 'vm1.raw'))
     await expectFiles(join(folder, 'vm1.raw'), syncedFiles(serial))
+  })
+
+  it('gives no new socket to a guest that was cut off, and detaches after an outage in which it has ended', async () => {
+    await other.run('virsh create guest.xml')
+    await other.attempt('holdfast volume detach vm1 --force')
+    await expectRefused(other, 'holdfast volume attach vm1 --socket-for root', 'would connect again')
+    await other.run('virsh destroy guest; virsh create guest.xml')
+    await server.run('systemctl stop holdfast-server')
+    await other.run('virsh destroy guest; systemctl is-active holdfast-detach@vm1')
+    await other.attempt('holdfast volume attach vm1 --socket-for root --timeout 8s')
+    await other.run(`[ $(systemctl is-active holdfast-detach@vm1) != active ]
+      grep '<source protocol' guest.xml | grep -o '<host [^>]*>' | /etc/libvirt/hooks/qemu.d/holdfast guest release end`)
+    await server.run('systemctl start holdfast-server')
+    await other.run('[ -z "$(ls /run/holdfast-attached)" ]', 60_000)
+    expect(await machineWith('vm1')).to.equal(undefined)
   })
 
   it('frees a volume at a shutdown', async () => {

@@ -13,7 +13,7 @@ const { TEST_DEBIAN_ROOT: debianRoot = '', TEST_GUEST_ROOT: unpacked = '/' } = p
 function handOver(script: string, hasNetwork: boolean): string {
   return `
 mount /dev/vda /mnt; mount /dev/vdb /mnt/opt
-for folder in /mnt/opt/system/lib /mnt/opt/system/usr/lib; do cp -a $folder/. /mnt/usr/lib/; done
+[ -e /mnt/opt/job ] || for folder in /mnt/opt/system/lib /mnt/opt/system/usr/lib; do cp -a $folder/. /mnt/usr/lib/; done
 cp -a /mnt/opt/system/usr/bin/. /mnt/usr/bin/
 ln -sf /opt/tree/bin/holdfast /mnt/usr/local/bin/holdfast
 cat >/mnt/opt/job <<'END'

@@ -112,7 +112,7 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
     await expectRefused(other, 'holdfast volume attach data --key hv1', 'sudo apt install --reinstall linux-image-')
     await expectRefused(other, 'holdfast volume attach data --no-device', 'user add NAME --volumes --save DIR')
     await expectRefused(other, 'holdfast volume attach absent --no-device --key hv1', 'absent')
-    await expectRefused(server, 'holdfast volume attach data', '"sudo holdfast volume attach data --no-device"')
+    await expectRefused(server, 'holdfast volume attach data', 'sudo holdfast volume attach data --no-device')
     await other.run('[ ! -e /etc/holdfast-volumes ]')
   })
 

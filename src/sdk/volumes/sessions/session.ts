@@ -253,7 +253,11 @@ export class VolumeSession implements Volume {
     return this.#gate.pass(options, async (volume) => {
       if (volume.fence?.attachment?.session?.isClean) await this.#markWriting(volume, options)
       const { misses } = spool
-      await apply(volume)
+      try {
+        await apply(volume)
+      } finally {
+        spool.write()
+      }
       if (spool.misses !== misses || this.#settings.writesThrough) await this.#flush(volume, options)
       // A failure keeps the spool, and the client's next flush reports it.
       else if (spool.uncutBytes >= flushShare * this.#env.tuning.memoryBytes) this.flush().catch(() => undefined)

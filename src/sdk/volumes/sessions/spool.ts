@@ -5,6 +5,7 @@
  * the state drops writes and records the commit that replaces them. Only the last file can end with a torn record.
  */
 
+import { allocateBytes } from '../../../base/bytes.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { SpoolFile, SpoolFolder } from '../../../ports/files.ts'
 
@@ -70,21 +71,22 @@ function parseState(bytes: Uint8Array | undefined): SessionState | undefined {
   }
 }
 
+const recordBytesOf = ({ bytes }: SpooledChange): number => headerBytes + (bytes?.length ?? 0)
+
 function damaged(why: string): StoreError {
   return new StoreError('CORRUPT', `the spool is not whole: ${why}`)
 }
 
 export class Spool {
-  /** Counts the changes that `append` could not keep. */
+  /** Rises when `write` could not keep a change. */
   misses = 0
-  /** What was appended since the last `cut`. */
+  /** What was written since the last `cut`. */
   uncutBytes = 0
   readonly #folder: SpoolFolder
   readonly #limits: SpoolLimits
   /** The size of each file, by its number. */
   readonly #sizes = new Map<number, number>()
-  readonly #header = new DataView(new ArrayBuffer(headerBytes))
-  readonly #headerBytes = new Uint8Array(this.#header.buffer)
+  readonly #appended: SpooledChange[] = []
   #state: SessionState
   #bytes = 0
   #file: SpoolFile | undefined
@@ -148,16 +150,41 @@ export class Spool {
     return Math.max(0, this.#bytes - this.#state.skip)
   }
 
-  /** Never throws. The caller must flush before it answers a change that counts in `misses`. */
+  /** `bytes` must not change until `write`. */
   append(offset: number, length: number, bytes: Uint8Array | undefined): void {
-    const recordBytes = headerBytes + (bytes?.length ?? 0)
+    this.#appended.push({ offset, length, bytes })
+  }
+
+  /**
+   * Writes what was appended, so that a burst of requests shares one system call. Never throws. The caller must flush
+   * before it answers a change that counts in `misses`.
+   */
+  write(): void {
+    const changes = this.#appended
+    while (changes.length > 0) {
+      let [count, bytes] = [0, 0]
+      do bytes += recordBytesOf(changes[count++] as SpooledChange)
+      while (count < changes.length && this.#fitsInFile(bytes + recordBytesOf(changes[count] as SpooledChange)))
+      this.#writeRecords(changes.splice(0, count), bytes)
+    }
+  }
+
+  #writeRecords(changes: readonly SpooledChange[], recordBytes: number): void {
     try {
       const file = this.#fileFor(recordBytes)
       if (file === undefined) return void this.misses++
-      this.#header.setUint32(0, bytes === undefined ? kinds.trim : kinds.write)
-      this.#header.setFloat64(4, offset)
-      this.#header.setFloat64(12, length)
-      file.append(bytes === undefined ? [this.#headerBytes] : [this.#headerBytes, bytes])
+      const headers = allocateBytes(changes.length * headerBytes)
+      const view = new DataView(headers.buffer, headers.byteOffset)
+      const parts: Uint8Array[] = []
+      for (const [i, { offset, length, bytes }] of changes.entries()) {
+        const at = i * headerBytes
+        view.setUint32(at, bytes === undefined ? kinds.trim : kinds.write)
+        view.setFloat64(at + 4, offset)
+        view.setFloat64(at + 12, length)
+        parts.push(headers.subarray(at, at + headerBytes))
+        if (bytes !== undefined) parts.push(bytes)
+      }
+      file.append(parts)
       this.#resize(this.#state.next - 1, (this.#sizes.get(this.#state.next - 1) ?? 0) + recordBytes)
       this.uncutBytes += recordBytes
     } catch {
@@ -169,6 +196,7 @@ export class Spool {
 
   /** Call it before a flush, and give the result to `drop` after that flush. */
   cut(): Cut {
+    this.write()
     // A busy session keeps its file, because a new one for each flush would slow synchronous writes by a fifth.
     if (this.uncutBytes === 0) this.#closeFile()
     this.uncutBytes = 0
@@ -250,11 +278,17 @@ export class Spool {
     this.#folder.removeAll()
   }
 
+  #fitsInFile(recordBytes: number): boolean {
+    return (
+      this.#file !== undefined && (this.#sizes.get(this.#state.next - 1) ?? 0) + recordBytes <= this.#limits.fileBytes
+    )
+  }
+
   #fileFor(recordBytes: number): SpoolFile | undefined {
     const { fileBytes, bytes } = this.#limits
     const { first, next } = this.#state
     if (this.#isClosed || this.#torn >= first || this.#bytes + recordBytes > bytes) return undefined
-    if (this.#file !== undefined && (this.#sizes.get(next - 1) ?? 0) + recordBytes <= fileBytes) return this.#file
+    if (this.#fitsInFile(recordBytes)) return this.#file
     this.#closeFile()
     if (this.isTaken || !this.#folder.hasRoom(Math.max(fileBytes, recordBytes))) return undefined
     const file = this.#folder.create(String(next))

@@ -78,6 +78,17 @@ describe('volumes: the spool of a session', () => {
       expect(last.spooledBytes, 'one record').to.equal(30)
     }))
 
+  it('writes a burst of changes at once, and each before it is answered (session rule 2)', () =>
+    simulate(async (rig) => {
+      const { a, session } = await started(rig)
+      await session.write(0, filled(10, 1))
+      let appends = 0
+      a.folder.beforeChange = () => void appends++
+      await Promise.race([2, 3, 4].map((value) => session.write(10 * value, filled(10, value))))
+      expect(appends).to.equal(1)
+      expect(await runsIn(a.restart())).to.deep.equal(['0+10=1', '20+10=2', '30+10=3', '40+10=4'])
+    }))
+
   it('survives crashes during its replay', () =>
     simulate(async (rig) => {
       const { a, session } = await started(rig)

@@ -285,6 +285,11 @@ export const metricTable = {
     'gateway',
     'Local reads that failed and were repeated through the node.',
   ),
+  holdfast_put_stripes_total: counter(
+    'gateway',
+    'Stripes that puts have `written`, or have `given-up` for replicas. One that the commit refuses counts as both.',
+    'result',
+  ),
   holdfast_s3_broken_responses_total: counter('gateway', 'Answers that did not reach the client completely.'),
   holdfast_s3_connections: gauge('gateway', 'Open connections of S3 clients.'),
   holdfast_s3_errors_total: counter('gateway', 'Requests answered with an error, by its S3 code.', 'code'),

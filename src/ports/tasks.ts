@@ -10,6 +10,8 @@ export interface TaskOptions {
   readonly everyMs?: number
   /** How long a pass may go without progress. Default: 5 minutes. */
   readonly stallMs?: number
+  /** For errors that are rare and serious: one is enough to make the task `failing` for this long, whatever follows. */
+  readonly failsForMs?: number
   /** While the status has one of these codes, a failure of the task is no separate finding. */
   readonly coveredBy?: readonly HealthCodeName[]
 }

@@ -46,6 +46,7 @@ class RecordedTask implements Task {
   #error: { readonly atMs: number; readonly text: string } | undefined
   #series: ErrorSeries | undefined
   #waitingSinceMs: number | undefined
+  #lastingSinceMs = 0
   #broken: Error | undefined
 
   constructor(clock: Monotonic, name: string, options: TaskOptions, close: () => void) {
@@ -100,6 +101,7 @@ class RecordedTask implements Task {
     const nowMs = this.#activeMs
     const text = error instanceof Error ? error.message : String(error)
     if (nowMs - (this.#error?.atMs ?? nowMs) > this.#abandonedMs) this.#waitingSinceMs = undefined
+    if (!this.#isLasting(nowMs)) this.#lastingSinceMs = nowMs
     this.#failures++
     this.#error = { atMs: nowMs, text: text.slice(0, taskLimits.textLengthMax) }
     this.#broken = brokenAssertionIn(error)
@@ -130,6 +132,10 @@ class RecordedTask implements Task {
     this.#series = series
   }
 
+  #isLasting(nowMs: number): boolean {
+    return this.#error !== undefined && nowMs - this.#error.atMs < (this.#options.failsForMs ?? 0)
+  }
+
   get #abandonedMs(): number {
     return abandonedMs + (this.#options.everyMs ?? 0)
   }
@@ -144,6 +150,7 @@ class RecordedTask implements Task {
     const errorMs = this.#error?.atMs ?? nowMs
     if (this.#broken !== undefined) return ['stopped', errorMs]
     const { stallMs = taskLimits.stallMs, everyMs = Number.POSITIVE_INFINITY } = this.#options
+    if (this.#isLasting(nowMs)) return ['failing', this.#lastingSinceMs]
     if (nowMs - this.#activeMs > stallMs + (this.#running > 0 ? 0 : everyMs)) return ['stalled', this.#activeMs]
     const series = this.#openSeries(nowMs)
     if (series !== undefined) {

@@ -12,6 +12,7 @@ export const taskCodes = {
     check,
     act: `Remove the cause that the error names, such as a permission or a limit. If it names none, ${restart}`,
     ...rest,
+    verify: `${rest.verify} That of "prove parity" stays for a day, or until the process restarts.`,
     page: 'tasks.md#a-task-needs-attention',
   },
   TASK_STALLED: {

@@ -30,6 +30,19 @@ describe('background tasks', () => {
     }
   }
 
+  it('fail at the first error with `failsForMs`, and until that long after the last', () => {
+    const task = tasks.register('prove parity', { failsForMs: 1440 * minute })
+    for (let round = 0; round < 2; round++) {
+      task.failed(new Error('wrong'))
+      task.succeeded()
+      clock.advance(1439 * minute)
+      expect(codes()).to.eql(['TASK_FAILING'])
+    }
+    expect(tasks.list()[0]?.stateMs).to.equal(2 * 1439 * minute)
+    clock.advance(minute)
+    expect(codes()).to.eql([])
+  })
+
   it('fail when they keep catching their own errors, and recover with one success (task rule 2)', async () => {
     const task = tasks.register('sweep')
     const pass = (): Promise<void> => task.run(async () => task.failed(new Error('no\nluck')))

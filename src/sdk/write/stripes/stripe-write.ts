@@ -11,6 +11,7 @@ import { emptyBytes } from '../../../base/bytes.ts'
 import { savedBytesOf } from '../../../core/erasure/parity-layout.ts'
 import { provesParity } from '../../../core/erasure/proof.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { taskOf } from '../../../ports/tasks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { Scope, throwIfAborted } from '../../call/scope.ts'
 import type { PutFields } from '../../transport/chunk-streams.ts'
@@ -26,6 +27,9 @@ import type { StripeKind } from './stripe-placements.ts'
 
 /** How long a client stores replicas after a failure. By then the leader knows of a disk that is away. */
 const pauseMs = { failure: 5_000, proof: 60_000 } as const
+
+/** Bad memory may spoil one stripe in a million, so later successes do not end the finding. */
+const proofTask = { failsForMs: 86_400_000 } as const
 
 export type StripeDeps = WriteDeps & RecopyDeps & HeldDeps
 
@@ -168,9 +172,14 @@ export class StripeWrite {
   replicate(isCurrent: (ack: Ack) => boolean, signal: AbortSignal): Promise<number> {
     for (const { acks } of [...this.data, ...this.#parityMembers])
       for (const ack of acks) if (!isCurrent(ack)) this.#plan.suspects.add(ack.target.disk)
+    if (this.#isProved) this.#count('given-up')
     this.#isProved = false
     this.#deps.placements.stripes.pause(pauseMs.failure)
     return this.#replicateStored(signal)
+  }
+
+  #count(result: 'written' | 'given-up'): void {
+    this.#deps.env.metrics.count('holdfast_put_stripes_total', 1, { result })
   }
 
   #giveUp(reason: StoreError): void {
@@ -205,6 +214,7 @@ export class StripeWrite {
       if (!this.#scope.signal.aborted) await this.#finish()
       await Promise.all(this.#storing)
       throwIfAborted(signal)
+      this.#count(this.#isProved ? 'written' : 'given-up')
       if (this.#isProved) return
       for (const { disk } of this.#puts.failed) suspects.add(disk)
       await this.#replicateUnstored()
@@ -246,6 +256,10 @@ export class StripeWrite {
   #disproved(): void {
     const nodes = [...new Set(this.#plan.targets.map(({ node }) => node))].join(',')
     this.#deps.env.log.error('parity of a new stripe is wrong', { nodes })
+    const advice = `test the memory of this machine, and then of those with the nodes ${nodes}`
+    taskOf(this.#deps.env, 'prove parity', proofTask).failed(
+      `the parity of a new stripe was wrong, so the put stored replicas: ${advice}`,
+    )
     this.#fail(new StoreError('INTERNAL', 'the parity does not match the data'), pauseMs.proof)
   }
 

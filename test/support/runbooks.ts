@@ -69,6 +69,7 @@ export const runbooks: readonly Runbook[] = [
   ['undo', { args: 'undo' }],
   ['undo **', { by: 'test/cli/undo/undo.test.ts' }],
   ['erase **', { by: 'test/cli/undo/erase.test.ts' }],
+  ['defaults set --erasure *', { by: 'test/cli/erasure/defaults.test.ts' }],
   ['defaults set --lower-replicas', { by: 'test/real/one-disk.test.ts' }],
   ['gateway forget', { by: 'test/long/endpoint/gateway-status.test.ts' }],
   ['gateway forget *', { by: 'test/long/endpoint/gateway-status.test.ts' }],

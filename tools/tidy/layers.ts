@@ -122,6 +122,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'sdk/api/types.ts',
       'sdk/access/identity-types.ts',
       'sdk/alerts/types.ts',
+      'sdk/defaults/types.ts',
       'sdk/enrollment/types.ts',
       'sdk/disks/types.ts',
       'sdk/machines/types.ts',

@@ -24,7 +24,7 @@ import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
 import { listDisks } from '../../sdk/disks/list.ts'
 import { lacksSmart, showDiskProblems, showSmartCoverage } from '../disks/text.ts'
-import { type SavingOffer, savingOffer, showOffer } from '../erasure/offer.ts'
+import { type Offer, type SavingOffer, savingOffer, showOffer, speedOffer, undoOf } from '../erasure/offer.ts'
 import { showEta } from './repair.ts'
 import { hasRepairRoom, showRepairRoom, showSpaceLines } from './space.ts'
 import { showFailureTolerance } from '../can-lose.ts'
@@ -59,6 +59,7 @@ interface Diagnosis {
   /** Of S3 clients. Absent if there are none, or the caller may not see them. */
   readonly refusals?: readonly RefusedRequests[]
   readonly saving?: SavingOffer
+  readonly speed?: Offer
 }
 
 const readMs = 3000
@@ -178,16 +179,18 @@ async function reviewPolicies(run: Run): Promise<{ codes: ClusterStatus['codes']
 }
 
 /** Stripes survive less than replicas, so they are not offered during a failure. */
-async function savingOf(run: Run, { space, chunks, nodes }: ClusterStatus): Promise<Pick<Diagnosis, 'saving'>> {
+async function offersOf(run: Run, status: ClusterStatus): Promise<Pick<Diagnosis, 'saving' | 'speed'>> {
+  const { space, chunks, nodes, erasure, clusterVersion } = status
   const isWhole =
     chunks.degraded === 0 && nodes.every(({ health, mode }) => health === 'up' || mode === 'decommissioned')
   if (!isWhole || space?.usable?.erasure === undefined) return {}
   // The impact reports a list that fails.
-  const buckets = await run.store.buckets
-    .list({ ...run.limits, timeoutMs: readMs, adaptiveTimeout: true })
-    .catch(() => [])
+  const limits = { ...run.limits, timeoutMs: readMs, adaptiveTimeout: true }
+  const buckets = await run.store.buckets.list(limits).catch(() => [])
+  const policies = erasure ? await run.store.erasure.status(undefined, limits).catch(() => undefined) : undefined
   const saving = savingOffer(space.usable, buckets)
-  return saving === undefined ? {} : { saving }
+  const speed = speedOffer(policies?.buckets ?? [], clusterVersion)
+  return { ...(saving && { saving }), ...(speed && { speed }) }
 }
 
 /** Neither an older leader nor a missing right may hide the rest of the diagnosis. */
@@ -246,7 +249,7 @@ async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagn
     notices: status.notices.map(explained),
     writeTest: writes.disks,
     ...(!isLeaderless(status) && (await refusalsOf(run))),
-    ...(failed.length === 0 && (await savingOf(run, status))),
+    ...(failed.length === 0 && (await offersOf(run, status))),
   }
 }
 
@@ -258,7 +261,7 @@ function headline(verdict: string): string {
 }
 
 /** "nothing to do" appears only if no part of the diagnosis gives advice. */
-function showAdvice({ advice, notices, gaps, refusals, saving }: Diagnosis): string[] {
+function showAdvice({ advice, notices, gaps, refusals, saving, speed }: Diagnosis): string[] {
   const blocks = causesFirst(advice).map(({ code, summary, advice: known }) => {
     const title = `${code}: ${summary}`
     if (known === null) return [title, 'this binary does not know the code: use the version that the cluster runs']
@@ -274,11 +277,11 @@ function showAdvice({ advice, notices, gaps, refusals, saving }: Diagnosis): str
   ])
   if (later.length + gaps.length > 0) blocks.push([...later, ...gaps])
   if (blocks.length > 0) return blocks.flatMap((block, at) => (at === 0 ? block : ['', ...block]))
-  return [saving === undefined ? 'nothing to do' : 'nothing is urgent']
+  return [(saving ?? speed) === undefined ? 'nothing to do' : 'nothing is urgent']
 }
 
 function show(diagnosis: Diagnosis): string {
-  const { verdict, failure, scope, logs, impact, gaps, advice, saving } = diagnosis
+  const { verdict, failure, scope, logs, impact, gaps, advice, saving, speed } = diagnosis
   const factsOf = (all: readonly string[]): string[] => all.flatMap((line) => (gaps.includes(line) ? [] : `   ${line}`))
   const lines = [
     headline(verdict),
@@ -300,7 +303,8 @@ function show(diagnosis: Diagnosis): string {
   }
   lines.push('', '3. Impact: what clients notice', ...factsOf(impact))
   lines.push('', '4. Advice', ...showAdvice(diagnosis).map((line) => line && `   ${line}`))
-  if (saving !== undefined) lines.push('', '5. Saving: optional', ...showOffer(saving))
+  if (saving !== undefined) lines.push('', '5. Saving: optional', ...showOffer(saving, undoOf.saving))
+  if (speed !== undefined) lines.push('', `${saving ? 6 : 5}. Speed: optional`, ...showOffer(speed, undoOf.speed))
   return lines.join('\n')
 }
 

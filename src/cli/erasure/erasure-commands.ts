@@ -31,8 +31,9 @@ function parseAge(text: string): number {
   )
 }
 
-async function setPolicy(run: Run, bucket: string, scheme: string, after: string): Promise<void> {
-  const result = await run.store.erasure.set(bucket, scheme, { ...run.limits, afterMs: parseAge(after) })
+async function setPolicy(run: Run, bucket: string, scheme: string, after: string | undefined): Promise<void> {
+  const afterMs = after === undefined ? undefined : parseAge(after)
+  const result = await run.store.erasure.set(bucket, scheme, { ...run.limits, afterMs })
   for (const warning of result.warnings) warn(run.surroundings, warning)
   run.result(result, showPolicySet(result))
 }
@@ -60,25 +61,26 @@ async function showStatus(run: Run, bucket: string | undefined): Promise<void> {
 }
 
 export function addErasureCommands(program: Command, surroundings: Surroundings): void {
-  const erasure = program.command('erasure').description('store cold data in about half the space, with erasure coding')
+  const erasure = program
+    .command('erasure')
+    .description('store large objects in about half the space, with erasure coding')
   withCommon(erasure.command('set'))
-    .description("convert a bucket's objects to stripes in the background, and show which failures they survive")
+    .description("store a bucket's objects as stripes, and show which failures they survive")
     .argument('<bucket>', 'a bucket, or .volumes for all block volumes')
     .argument('<scheme>', 'K+M: K data chunks and M parity chunks on K+M nodes or disks, of which any M may be lost')
     .option(
       '--after <time>',
-      'the age at which an object is converted; 0s: at once',
-      showAge(erasureLimits.afterDefaultMs),
+      'keep replicas until this age; 0s: code puts at once (default: as before, or 0s; 1h for .volumes and below cluster version 7)',
     )
     .addHelpText(
       'after',
       examples(
         'holdfast erasure set photos 4+2',
-        'holdfast erasure set backups 6+3 --after 0s',
+        'holdfast erasure set backups 6+3 --after 1d',
         'holdfast erasure set .volumes 4+2 --after 7d',
       ),
     )
-    .action((bucket: string, scheme: string, flags: CommonOptions & { after: string }) =>
+    .action((bucket: string, scheme: string, flags: CommonOptions & { after?: string }) =>
       runWithStore(surroundings, flags, (run) => setPolicy(run, bucket, scheme, flags.after)),
     )
   withCommon(erasure.command('off <bucket>'))

@@ -1,18 +1,22 @@
-/** The saving that erasure coding offers on this cluster, with its command and its price, for `doctor`. */
+/** The saving and the speed that erasure coding offers on this cluster, with their commands and their price, for `doctor`. */
 
-import { parseScheme } from '../../model/erasure/scheme.ts'
+import { allowsCodedWrites, parseScheme } from '../../model/erasure/scheme.ts'
 import { limits } from '../../model/limits.ts'
+import type { BucketErasure } from '../../sdk/api/erasure-types.ts'
 import type { UsableSpace } from '../../sdk/api/space-types.ts'
 import { plural, showBytes } from '../format.ts'
 
-export interface SavingOffer {
-  readonly scheme: string
-  /** The most disk space that the present objects would free. */
-  readonly savedBytesMax: number
+export interface Offer {
   readonly summary: string
   /** In order. Those for the largest buckets come first. */
   readonly commands: readonly string[]
   readonly price: readonly string[]
+}
+
+export interface SavingOffer extends Offer {
+  readonly scheme: string
+  /** The most disk space that the present objects would free. */
+  readonly savedBytesMax: number
 }
 
 interface BucketSize {
@@ -58,14 +62,36 @@ export function savingOffer(
   }
 }
 
-export function showOffer({ summary, commands, price }: SavingOffer): string[] {
+type Policy = Pick<BucketErasure, 'bucket' | 'scheme' | 'afterMs' | 'blocked' | 'codedBytes'>
+
+/** Undefined unless a delay keeps the puts of a bucket from being coded at once. */
+export function speedOffer(policies: readonly Policy[], clusterVersion: number): Offer | undefined {
+  const delayed = policies
+    .filter(({ bucket, afterMs, blocked }) => afterMs && blocked === '' && allowsCodedWrites(bucket, clusterVersion))
+    .sort((a, b) => b.codedBytes - a.codedBytes)
+  if (delayed.length === 0) return undefined
+  return {
+    summary: `puts to ${plural(delayed.length, 'bucket')} with a delay store replicas first; coding them at once is faster, and needs less free space`,
+    commands: delayed
+      .slice(0, namedMax)
+      .map(({ bucket, scheme }) => `holdfast erasure set ${bucket} ${scheme} --after 0s`),
+    price: ['new objects survive what stripes survive from the start, which can be less than replicas'],
+  }
+}
+
+export const undoOf = {
+  saving: '"holdfast erasure off BUCKET", while the disks have room for the replicas',
+  speed: 'the same command with the former --after, which "holdfast erasure status" shows now',
+} as const
+
+export function showOffer({ summary, commands, price }: Offer, undo: string): string[] {
   const labelled = (label: string, lines: readonly string[]): string[] =>
     lines.map((line, i) => `     ${(i === 0 ? label : '').padEnd(7)}${line}`)
   return [
     `   ${summary}`,
     ...labelled('do', commands),
     ...labelled('price', price),
-    ...labelled('undo', ['"holdfast erasure off BUCKET", while the disks have room for the replicas']),
+    ...labelled('undo', [undo]),
     ...labelled('more', ['docs/operating/erasure.md']),
   ]
 }

@@ -1,5 +1,7 @@
 /** Erasure coding in words and tables, for `erasure`, `status` and the console. */
 
+import { codedWritesVersion } from '../../model/erasure/scheme.ts'
+import { volumesBucket } from '../../model/names.ts'
 import type {
   BucketErasure,
   ErasureOffResult,
@@ -97,11 +99,19 @@ function showAcrossDisks(result: ErasureSetResult, across: NonNullable<ErasureSe
   ]
 }
 
+function showTiming({ bucket, scheme, afterMs, codesPuts }: ErasureSetResult): string {
+  if (codesPuts)
+    return `puts from 1 MB are stored as ${scheme} stripes at once. Existing objects are converted in the background.`
+  const when = afterMs === 0 ? '' : `, when they are ${showAge(afterMs)} old`
+  const converted = `puts store replicas. Objects are converted to ${scheme} in the background${when}.`
+  if (bucket === volumesBucket) return converted
+  return `${converted}\nPuts are coded at once with --after 0s, from cluster version ${codedWritesVersion}, while the disks can take a whole stripe.`
+}
+
 export function showPolicySet(result: ErasureSetResult): string {
-  const { bucket, scheme, afterMs, acrossDisks } = result
-  const when = afterMs === 0 ? 'at once' : `when they are ${showAge(afterMs)} old`
+  const { bucket, acrossDisks } = result
   return [
-    `${bucket}: objects are converted to ${scheme} in the background, ${when}.`,
+    `${bucket}: ${showTiming(result)}`,
     `A full stripe takes ${Number(result.spacePerByte.toFixed(2))} bytes of disk for each byte. Three replicas take 3.`,
     ...(acrossDisks === undefined ? showAcrossNodes(result) : showAcrossDisks(result, acrossDisks)),
     `"holdfast erasure status ${bucket}" shows the progress.`,
@@ -138,6 +148,11 @@ function progressCells(progress: ErasureProgress): string[] {
   ]
 }
 
+/** How a put is stored now, in a bucket with a policy. */
+export function showPuts({ codesPuts }: BucketErasure): string {
+  return codesPuts ? 'coded at once' : 'replicas first'
+}
+
 /** What the figures of a bucket do not say: why data is still replicated. */
 export function erasureNotes(bucket: BucketErasure): string[] {
   const { blocked, isComplete, youngBytes, afterMs, skipped, walk, queued } = bucket
@@ -162,12 +177,13 @@ export function showErasureStatus(status: ErasureStatus): string {
     one.scheme ?? 'off',
     one.afterMs === null ? '-' : showAge(one.afterMs),
     ...progressCells(one),
+    one.scheme === null ? '' : showPuts(one),
   ])
-  if (buckets.length > 1) rows.push(['(total)', '', '', ...progressCells(status)])
+  if (buckets.length > 1) rows.push(['(total)', '', '', ...progressCells(status), ''])
   const sizes = ['CODED', 'PENDING', 'SAVED', 'RETURNING', 'SKIPPED']
   const notes = buckets.flatMap((one) => erasureNotes(one).map((note) => showName(`${one.bucket}: ${note}`)))
   return [
-    table(['BUCKET', 'SCHEME', 'AFTER', ...sizes], rows, sizes),
+    table(['BUCKET', 'SCHEME', 'AFTER', ...sizes, 'PUTS'], rows, sizes),
     ...(notes.length > 0 ? ['', ...notes] : []),
   ].join('\n')
 }

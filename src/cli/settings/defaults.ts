@@ -2,10 +2,11 @@
 
 import { type Command, Option } from 'commander'
 import { type ReplicaMode, replicaModes } from '../../model/disks/replica-limit.ts'
+import { formatScheme, parseScheme } from '../../model/erasure/scheme.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type ObjectOwnership, objectOwnerships } from '../../model/objects/bucket-config.ts'
-import type { ClusterDefaults } from '../../sdk/defaults/types.ts'
-import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import type { ChangedDefaults, ClusterDefaults } from '../../sdk/defaults/types.ts'
+import { type CommonOptions, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
 import { examples, table } from '../format.ts'
 import { parsePeriod, setPeriod, shorteningHelp, showLoss } from '../undo/period.ts'
 import { showPeriod } from '../undo/text.ts'
@@ -16,6 +17,7 @@ interface SetFlags extends CommonOptions {
   readonly encryption?: 'on' | 'off'
   readonly minioCompatible?: 'on' | 'off'
   readonly virtualHost?: 'on' | 'off'
+  readonly erasure?: string
   readonly lowerReplicas?: boolean
   readonly undo?: string
   readonly yes?: boolean
@@ -30,6 +32,7 @@ function showDefaults(defaults: ClusterDefaults): string {
       ['encryption', defaults.encryption ? 'on' : 'off'],
       ['MinIO compatible', defaults.minioCompatible ? 'on' : 'off'],
       ['virtual host', defaults.virtualHost ? 'on' : 'off'],
+      ['erasure coding', defaults.erasure ?? 'off'],
       ['undo', showPeriod(defaults.undoMs)],
     ],
   )
@@ -61,10 +64,17 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
     .addOption(
       new Option('--virtual-host <state>', 'servers take BUCKET.NAME under their names').choices(['on', 'off']),
     )
+    .option('--erasure <scheme>', 'new buckets store stripes, which survive less than replicas: K+M, or off')
     .option('--undo <period>', 'how long buckets without their own period keep deleted data: 1h to 90d, or off')
     .option('--yes', shorteningHelp)
     .option('--lower-replicas', 'after disks were removed: give new data only as many replicas as disks are left')
-    .addHelpText('after', examples('holdfast defaults set --replicas grow --object-ownership BucketOwnerEnforced'))
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast defaults set --replicas grow --object-ownership BucketOwnerEnforced',
+        'holdfast defaults set --erasure 4+2',
+      ),
+    )
     .action((flags: SetFlags) =>
       runWithStore(surroundings, flags, async (run) => {
         const { replicas, objectOwnership, lowerReplicas, undo, yes: confirm } = flags
@@ -74,6 +84,7 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
           encryption: flags.encryption && flags.encryption === 'on',
           minioCompatible: flags.minioCompatible && flags.minioCompatible === 'on',
           virtualHost: flags.virtualHost && flags.virtualHost === 'on',
+          erasure: flags.erasure === 'off' ? null : flags.erasure && formatScheme(parseScheme(flags.erasure)),
           lowerReplicas,
         }
         const hasChange = Object.values(change).some((value) => value !== undefined)
@@ -82,7 +93,10 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
         // Undo goes first, so that nothing changes if it needs --yes.
         const loss = undo === undefined ? {} : await setPeriod(run, { periodMs: parsePeriod(undo), confirm })
         const { admin } = run.store
-        const found = await (hasChange ? admin.defaults.set(change, run.limits) : admin.defaults.get(run.limits))
+        const found: ChangedDefaults = await (hasChange
+          ? admin.defaults.set(change, run.limits)
+          : admin.defaults.get(run.limits))
+        for (const warning of found.warnings ?? []) warn(surroundings, warning)
         run.result({ ...found, ...loss }, showLoss(loss) + showDefaults(found))
       }),
     )

@@ -101,6 +101,21 @@ export const routes: readonly Route[] = [
     public: true,
     answer: calling(({ erasure }, input, limits) => erasure.status(input.text('bucket'), limits)),
   },
+  {
+    method: 'GET',
+    path: '/api/defaults',
+    permission: 'holdfast:Monitor',
+    answer: calling(({ admin }, _input, limits) => admin.defaults.get(limits)),
+  },
+  {
+    method: 'POST',
+    path: '/api/defaults/erasure',
+    permission: 'holdfast:ManageAccess',
+    answer: calling(({ admin }, input, limits) => {
+      const scheme = input.text('scheme').trim()
+      return admin.defaults.set({ erasure: scheme === 'off' ? null : scheme }, limits)
+    }),
+  },
 
   {
     method: 'GET',

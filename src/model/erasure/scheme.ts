@@ -1,7 +1,7 @@
 /** Erasure coding schemes, their limits, and the reasons for which data stays replicated. */
 
 import { StoreError } from '../errors.ts'
-import { quote } from '../names.ts'
+import { quote, volumesBucket } from '../names.ts'
 
 /** The cluster version that erasure coding needs. */
 export const erasureVersion = 3
@@ -33,10 +33,20 @@ export const erasureLimits = {
   dataMax: 10,
   /** The chunks whose stripes a reader may look up in one call. Meta reads their records synchronously. */
   lookupChunksMax: 16,
-  /** The default age at which an object is converted. */
+  /** The default age at which an object is converted, where writers cannot encode. */
   afterDefaultMs: 3_600_000,
   afterMaxMs: 3650 * 86_400_000,
 } as const
+
+/** True if writers encode the puts to this bucket under a policy without a delay. The layers of a volume are soon merged. */
+export function allowsCodedWrites(bucket: string, clusterVersion: number): boolean {
+  return clusterVersion >= codedWritesVersion && bucket !== volumesBucket
+}
+
+/** The delay of a new policy that names none. Where writers cannot encode, no delay would only keep the converter busy. */
+export function defaultDelayMs(bucket: string, clusterVersion: number): number {
+  return allowsCodedWrites(bucket, clusterVersion) ? 0 : erasureLimits.afterDefaultMs
+}
 
 export function formatScheme({ k, m }: Scheme): string {
   return `${k}+${m}`

@@ -26,9 +26,12 @@ export function createErasure(
         const { afterMs = erasureLimits.afterDefaultMs } = options
         checkAge(afterMs)
         const policy = { bucket, scheme: formatScheme(parseScheme(text)), afterMs }
+        // A leader of an earlier release ignores `keepsDelay`, and stores `afterMs`.
+        const request = { ...policy, keepsDelay: options.afterMs === undefined }
         await requireVersion(signal)
-        const { tolerance, warnings } = await meta.call('setErasure', policy, { signal })
-        return { ...policy, ...toleranceOf(present(tolerance, 'tolerance')), warnings }
+        const { tolerance, warnings, timing } = await meta.call('setErasure', request, { signal })
+        const stored = timing ? pick(timing, 'afterMs', 'codesPuts') : { codesPuts: false }
+        return { ...policy, ...stored, ...toleranceOf(present(tolerance, 'tolerance')), warnings }
       }),
     off: (bucket, options = {}) =>
       within(clock, options, 'turn erasure coding off', async (signal) => {
@@ -79,6 +82,7 @@ function bucketOf(entry: holdfast.v1.BucketErasure): BucketErasure {
     bucket: entry.bucket,
     scheme: hasPolicy ? entry.scheme : null,
     afterMs: hasPolicy ? entry.afterMs : null,
+    codesPuts: entry.codesPuts,
     ...pick(entry, 'stripes', 'codedBytes', 'pendingBytes', 'youngBytes', 'savedBytes', 'returningBytes'),
     skipped: entry.skipped.map((skipped) => pick(skipped, 'reason', 'explanation', 'objects', 'bytes')),
     isComplete: entry.complete,

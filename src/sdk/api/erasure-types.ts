@@ -7,7 +7,10 @@ import type { CallLimits } from './call-limits.ts'
 export type { ErasureTolerance, SurvivedFailures } from '../../model/erasure/tolerance.ts'
 
 export interface ErasureOptions extends CallLimits {
-  /** The age at which an object is converted. 0 converts at once. Default: one hour. */
+  /**
+   * The age at which an object is converted. With 0, puts are coded at once. Default: a stored policy keeps its delay, and a
+   * new one gets 0. For `.volumes` and below cluster version 7, a new one gets one hour.
+   */
   readonly afterMs?: number | undefined
 }
 
@@ -17,6 +20,8 @@ export interface ErasureSetResult extends ErasureTolerance {
   /** `K+M`. */
   readonly scheme: string
   readonly afterMs: number
+  /** As in `BucketErasure`. */
+  readonly codesPuts: boolean
   /** One line each, for example about nodes that are down. */
   readonly warnings: readonly string[]
 }
@@ -65,6 +70,8 @@ export interface BucketErasure extends ErasureProgress {
   readonly scheme: string | null
   /** The age at which an object is converted. Null without a policy. */
   readonly afterMs: number | null
+  /** True if a put from 1 MB is stored as stripes at once now: the policy has no delay, and the disks can take a stripe. */
+  readonly codesPuts: boolean
   /** When the count of pending and skipped data began, in milliseconds since 1970 UTC. Null without a policy. */
   readonly surveyedMs: number | null
   /** Why conversion or the return to replicas makes no progress. Empty if nothing holds it back. */

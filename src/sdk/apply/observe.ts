@@ -4,6 +4,7 @@ import type { Field } from '../../model/document-field.ts'
 import { batchCallsMax, clusterCallsVersion } from '../../model/apply/batch.ts'
 import { isDirectory } from '../../model/archive/place.ts'
 import { archiveJobName } from '../../model/archive/spec.ts'
+import { codedWritesVersion } from '../../model/erasure/scheme.ts'
 import { type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import type { Owner } from '../../model/objects/attributes.ts'
 import type { Job } from '../../model/replication/jobs.ts'
@@ -16,6 +17,7 @@ import type { VolumeEntry } from '../api/volume-types.ts'
 import type { ClusterDefaults } from '../defaults/types.ts'
 import type { EndpointStatus } from '../endpoint/types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { ClusterVersion } from '../meta/cluster-version.ts'
 import type { RoleEntry } from '../roles/types.ts'
 import type { UndoList } from '../undo/types.ts'
 import type { AccessKind } from './read/access.ts'
@@ -32,6 +34,8 @@ interface ObservedBuckets {
   /** The cluster has the empty name. */
   readonly quotas: ByName<Quota>
   readonly erasure: ByName<ErasurePolicy>
+  /** Whether the cluster version lets writers encode. Undefined unless a new policy of the file names no delay. */
+  readonly hasCodedWrites: boolean | undefined
   /** The users in the file's ACLs. */
   readonly grantees: ByName<Owner>
 }
@@ -108,7 +112,12 @@ async function readEach<T>(
   return found
 }
 
-async function observeBuckets(store: Readers, wanted: Wanted, signal: AbortSignal): Promise<ObservedBuckets> {
+async function observeBuckets(
+  store: Readers,
+  meta: MetaCaller,
+  wanted: Wanted,
+  signal: AbortSignal,
+): Promise<ObservedBuckets> {
   const { buckets } = wanted
   const limited = [wanted, ...buckets].find(({ quota }) => quota !== undefined)
   const quotas = await listFor(limited?.field.near('quota'), () => store.admin.quotas.list({ signal }))
@@ -121,6 +130,11 @@ async function observeBuckets(store: Readers, wanted: Wanted, signal: AbortSigna
     const [one] = (await store.erasure.status(name, { signal })).buckets
     return one?.scheme ? { scheme: one.scheme, afterMs: one.afterMs ?? 0 } : undefined
   }
+  const policies = await readEach(
+    buckets.filter(({ erasure }) => erasure !== undefined),
+    erasureOf,
+  )
+  const fresh = buckets.find(({ name, erasure }) => erasure && erasure.afterMs === undefined && !policies.get(name))
   return {
     // A user who may only create buckets is denied a missing one. If it exists after all, its creation is refused.
     buckets: await readEach(buckets, (name) => store.buckets.get(name, { signal }), ['NOT_FOUND', 'PERMISSION_DENIED']),
@@ -130,10 +144,8 @@ async function observeBuckets(store: Readers, wanted: Wanted, signal: AbortSigna
         bytes + objects === 0 ? undefined : { ...(bytes > 0 && { bytes }), ...(objects > 0 && { objects }) },
       ]),
     ),
-    erasure: await readEach(
-      buckets.filter(({ erasure }) => erasure !== undefined),
-      erasureOf,
-    ),
+    erasure: policies,
+    hasCodedWrites: await readFor(fresh?.field, () => new ClusterVersion(meta).reaches(codedWritesVersion, { signal })),
     grantees: await readEach(grantees, (name) => store.access.users.find(name, { signal })),
   }
 }
@@ -200,16 +212,18 @@ async function observeCluster(store: Readers, wanted: Wanted, signal: AbortSigna
   const { address, defaults, archives, buckets } = wanted
   const settings = Object.values(defaults?.change ?? {}).some((value) => value !== undefined) ? defaults : undefined
   const period = [defaults, ...buckets].find((one) => one?.undoMs !== undefined)?.field.near('undo')
+  const uncoded = buckets.find(({ erasure }) => erasure === null)
   // The leader of an older release refuses these calls without naming the cure.
   await readFor((address ?? settings ?? archives[0])?.field, async () => {
     const { clusterVersion } = await admin.status({ signal })
-    if (clusterVersion >= clusterCallsVersion) return
-    const found = `the cluster runs version ${clusterVersion}, this needs ${clusterCallsVersion}`
+    const needed = settings?.change.erasure ? codedWritesVersion : clusterCallsVersion
+    if (clusterVersion >= needed) return
+    const found = `the cluster runs version ${clusterVersion}, this needs ${needed}`
     throw new StoreError('INCOMPATIBLE_VERSION', `${found}: upgrade all nodes, then run "holdfast upgrade"`)
   })
   return {
     endpoint: await readFor(address?.field, () => admin.endpoint.get({ signal })),
-    defaults: await readFor(settings?.field, () => admin.defaults.get({ signal })),
+    defaults: await readFor((settings ?? uncoded)?.field, () => admin.defaults.get({ signal })),
     undo: await readFor(period, () => admin.undo.get(undefined, { signal })),
     archives: await observeArchives(store, wanted, signal),
   }
@@ -235,7 +249,7 @@ export async function observe(
   signal: AbortSignal,
 ): Promise<Observed> {
   return {
-    ...(await observeBuckets(store, wanted, signal)),
+    ...(await observeBuckets(store, meta, wanted, signal)),
     ...(await observeAccess(store, meta, wanted, signal)),
     ...(await observeCluster(store, wanted, signal)),
     ...(await observeVolumes(store, wanted, signal)),

@@ -1,12 +1,14 @@
 /** The calls of `store.admin.defaults`. */
 
 import { limitedCopies, noReplicaLimit, replicaModes } from '../../model/disks/replica-limit.ts'
+import { codedWritesVersion, parseScheme } from '../../model/erasure/scheme.ts'
 import { StoreError } from '../../model/errors.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import { bucketDefaultsVersion, objectOwnerships } from '../../model/objects/bucket-config.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { within } from '../call/scope.ts'
+import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { ClusterDefaults, DefaultsAdmin, DefaultsChange } from './types.ts'
 
@@ -17,6 +19,7 @@ const choices: Readonly<Record<keyof DefaultsChange, readonly unknown[]>> = {
   minioCompatible: [true, false],
   virtualHost: [true, false],
   lowerReplicas: [true, false],
+  erasure: [null],
 }
 
 function checkChange(change: unknown): void {
@@ -28,8 +31,10 @@ function checkChange(change: unknown): void {
   for (const [name, value] of Object.entries(change)) {
     const allowed = Object.entries(choices).find(([known]) => known === name)?.[1]
     if (allowed === undefined) return fail(`the change names an unknown default: use ${names}`)
-    if (value !== undefined && !allowed.includes(value))
-      fail(`${name} must be one of ${allowed.map(String).join(', ')}`)
+    if (value === undefined || allowed.includes(value)) continue
+    if (name !== 'erasure') fail(`${name} must be one of ${allowed.map(String).join(', ')}`)
+    checkText(value, 'the scheme')
+    parseScheme(value as string)
   }
 }
 
@@ -40,6 +45,7 @@ function defaultsOf({
   minioCompatible,
   virtualHost,
   undoMs,
+  erasure,
 }: holdfast.v1.DefaultsReply): ClusterDefaults {
   return {
     replicas: replicaLimit === noReplicaLimit ? 'fixed' : 'grow',
@@ -49,6 +55,7 @@ function defaultsOf({
     minioCompatible,
     virtualHost,
     undoMs,
+    erasure: erasure || null,
   }
 }
 
@@ -59,9 +66,9 @@ function switchOf(value: boolean | undefined): string {
 }
 
 export function defaultsRequest(change: DefaultsChange): holdfast.v1.SetDefaultsRequest.$Properties {
-  const { replicas = '', objectOwnership = '', lowerReplicas = false } = change
+  const { replicas = '', objectOwnership = '', lowerReplicas = false, erasure = '' } = change
   const switches = Object.fromEntries(switchNames.map((name) => [name, switchOf(change[name])]))
-  return { replicas, objectOwnership: objectOwnership ?? 'none', lowerReplicas, ...switches }
+  return { replicas, objectOwnership: objectOwnership ?? 'none', lowerReplicas, erasure: erasure ?? 'off', ...switches }
 }
 
 export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsAdmin {
@@ -73,16 +80,18 @@ export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsA
     set: (change, options = {}) =>
       within(clock, options, 'set the defaults', async (signal) => {
         checkChange(change)
-        const defaults = defaultsOf(await meta.call('setDefaults', defaultsRequest(change), { signal }))
+        const reply = await meta.call('setDefaults', defaultsRequest(change), { signal })
+        const defaults = defaultsOf(reply)
         // An older leader ignores these fields.
-        if (switchNames.some((name) => change[name] && !defaults[name])) {
+        const lacksScheme = Boolean(change.erasure) && defaults.erasure === null
+        if (lacksScheme || switchNames.some((name) => change[name] && !defaults[name])) {
           const advice = 'upgrade all nodes, then run "holdfast upgrade"'
           throw new StoreError(
             'INCOMPATIBLE_VERSION',
-            `these defaults need cluster version ${bucketDefaultsVersion}: ${advice}`,
+            `these defaults need cluster version ${lacksScheme ? codedWritesVersion : bucketDefaultsVersion}: ${advice}`,
           )
         }
-        return defaults
+        return change.erasure ? { ...defaults, warnings: reply.warnings } : defaults
       }),
   }
 }

@@ -18,6 +18,13 @@ export interface ClusterDefaults {
   readonly virtualHost: boolean
   /** The period of undo for buckets without their own. 0: off. `admin.undo.set` changes it. */
   readonly undoMs: number
+  /** `K+M`: new buckets get this erasure coding policy, without a delay. */
+  readonly erasure: string | null
+}
+
+export interface ChangedDefaults extends ClusterDefaults {
+  /** Present if the change names a scheme. One line each. */
+  readonly warnings?: readonly string[]
 }
 
 /** A default that is left out stays as it is. */
@@ -30,6 +37,8 @@ export interface DefaultsChange {
   readonly encryption?: boolean | undefined
   readonly minioCompatible?: boolean | undefined
   readonly virtualHost?: boolean | undefined
+  /** `K+M`, which the cluster must be able to hold. Needs cluster version 7. Null: new buckets get no policy. */
+  readonly erasure?: string | null | undefined
   /** Lowers the replicas of new data to the number of disks that were not removed. Stored data keeps its target. */
   readonly lowerReplicas?: boolean | undefined
 }
@@ -37,5 +46,5 @@ export interface DefaultsChange {
 export interface DefaultsAdmin {
   get(options?: CallLimits): Promise<ClusterDefaults>
   /** Needs cluster version 4. Repeating a change has no further effect. */
-  set(change: DefaultsChange, options?: CallLimits): Promise<ClusterDefaults>
+  set(change: DefaultsChange, options?: CallLimits): Promise<ChangedDefaults>
 }

@@ -8,6 +8,7 @@ import type { UsableFolder } from '../../sdk/api/access-types.ts'
 import type { BucketEntry } from '../../sdk/api/types.ts'
 import { useQuery } from '../api.ts'
 import { Panel, Pending, showCount, Table } from '../labels.tsx'
+import { DefaultErasure } from '../manage/erasure.tsx'
 import { useReload } from '../manage/forms.tsx'
 import { CreateBucket, DeleteBucket } from '../manage/object-actions.tsx'
 import { linkTo } from '../route.ts'
@@ -73,6 +74,7 @@ export function Buckets({ stored }: { readonly stored: number }): VNode {
       {may(toCreate) && (
         <div class="toolbar">
           <CreateBucket reload={reload} />
+          {rights.canChange && rights.may('Monitor') && rights.may('ManageAccess') && <DefaultErasure />}
         </div>
       )}
       <Pending value={isShown || undefined} error={error ?? foldersError ?? rightsError} />

@@ -56,15 +56,28 @@ describe('holdfast erasure', () => {
 
   it('sets policies, and shows them here and in the status', async () => {
     const result = await json('erasure set photos 2+2')
-    expect(result).to.deep.include({ scheme: '2+2', afterMs: 3_600_000, spacePerByte: 2, spareNodes: 0, warnings: [] })
+    expect(result).to.deep.include({ scheme: '2+2', afterMs: 0, spacePerByte: 2, spareNodes: 0, warnings: [] })
     expect(result).to.deep.include({ survives: { nodes: 2, zone: false, zoneAndNode: false } })
+    expect(await json('erasure set .volumes 2+2')).to.include({ afterMs: 3_600_000, codesPuts: false })
     expect((await run('erasure set .volumes 2+2 --after 90m')).out).to.include('when they are 90m old')
     await until('the leader has counted', async () => (await cluster.store.erasure.status()).isComplete)
-    expect((await run('erasure status')).out).to.match(/\n\.volumes +2\+2 +90m .*\nphotos +2\+2 +1h .*\n\(total\) /)
+    expect((await run('erasure status')).out).to.match(/\n\.volumes +2\+2 +90m .*\nphotos +2\+2 +0s .*\n\(total\) /)
     expect((await run('status')).out).to.match(/^erasure +0 B coded, 0 B of disk space saved$/m)
     expect((await cluster.store.admin.status()).erasure).to.include({ buckets: 2 })
     for (const zero of ['0', '0s'])
       expect(await json(`erasure set photos 2+2 --after ${zero}`)).to.include({ afterMs: 0 })
+  })
+
+  it('keeps a stored delay, for which doctor names the faster setting', async () => {
+    expect((await run('erasure set photos 2+2 --after 1d')).out).to.include('photos: puts store replicas.')
+    expect(await json('erasure set photos 2+2')).to.include({ afterMs: 86_400_000, codesPuts: false })
+    await run('erasure set .volumes 2+2')
+    const faster = 'erasure set photos 2+2 --after 0s'
+    await until('doctor offers it', async () => (await run('doctor')).out.includes(`holdfast ${faster}`))
+    expect((await json('doctor'))['speed']).to.deep.include({ commands: [`holdfast ${faster}`] })
+    expect((await run(faster)).out).to.include('photos: puts from 1 MB are stored as 2+2 stripes at once.')
+    expect((await run('erasure status photos')).out).to.match(/^photos .* coded at once$/m)
+    expect(await json('doctor')).not.to.have.property('speed')
   })
 
   for (const [line, code, message] of [
@@ -104,6 +117,7 @@ describe('erasure coding in words', () => {
       bucket: 'b',
       scheme,
       afterMs: 0,
+      codesPuts: true,
       warnings: [],
       ...toleranceOf({ ...parseScheme(scheme), unit: 'node' }, inZones(zones)),
     })
@@ -152,9 +166,9 @@ describe('erasure coding in words', () => {
     const status = await createErasure({ clock: new ManualClock() }, meta as unknown as MetaCaller, version).status()
     expect(status.skipped).to.deep.equal([{ reason: 'too-small', explanation: 'tiny', objects: 4, bytes: 10 }])
     expect(showErasureStatus(status).split('\n')).to.deep.equal([
-      'BUCKET   SCHEME  AFTER  CODED       PENDING  SAVED  RETURNING        SKIPPED',
-      'art      4+2     1m      10 B  at least 4 B   15 B        7 B   at least 5 B',
-      'zoo      4+2     1m      10 B           4 B   15 B        0 B            5 B',
+      'BUCKET   SCHEME  AFTER  CODED       PENDING  SAVED  RETURNING        SKIPPED  PUTS',
+      'art      4+2     1m      10 B  at least 4 B   15 B        7 B   at least 5 B  replicas first',
+      'zoo      4+2     1m      10 B           4 B   15 B        0 B            5 B  replicas first',
       '(total)                  20 B  at least 8 B   30 B        7 B  at least 10 B',
       '',
       'art: blocked: a\\u001bb',

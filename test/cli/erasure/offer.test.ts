@@ -1,7 +1,7 @@
 /** What `doctor` offers. */
 
 import { expect } from 'chai'
-import { savingOffer } from '../../../src/cli/erasure/offer.ts'
+import { savingOffer, speedOffer } from '../../../src/cli/erasure/offer.ts'
 
 const erasure = {
   scheme: '4+2',
@@ -27,6 +27,14 @@ describe('the offer of erasure coding', () => {
   it('begins with the upgrade if the scheme needs it', () => {
     const offer = savingOffer({ ...usable, erasure: { ...erasure, buckets: [], needsUpgrade: true } }, [])
     expect(offer?.commands).to.eql(['holdfast upgrade', 'holdfast erasure set BUCKET 4+2'])
+  })
+
+  it('names no faster setting where puts could not be coded', () => {
+    const policy = { bucket: 'photos', scheme: '4+2', afterMs: 1, blocked: '', codedBytes: 0 }
+    expect(speedOffer([policy], 7)?.commands).to.eql(['holdfast erasure set photos 4+2 --after 0s'])
+    expect(speedOffer([policy], 6)).to.equal(undefined)
+    for (const other of [{ bucket: '.volumes' }, { afterMs: 0 }, { afterMs: null }, { blocked: 'too few disks' }])
+      expect(speedOffer([{ ...policy, ...other }], 7)).to.equal(undefined)
   })
 
   it('is not made if no scheme fits, or if all data has a policy', () => {

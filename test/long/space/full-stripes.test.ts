@@ -84,7 +84,7 @@ describe('long: the restore of coded data onto disks that it fills', () => {
 
   it('says at its start what it needs, and converts while it refills (erasure rule 16)', async () => {
     const from = await simulated({ nodes: 6 }, async (rig) => {
-      await rig.store.erasure.set('bucket', '4+2')
+      await rig.store.erasure.set('bucket', '4+2', { afterMs: 3_600_000 })
       await rig.fill([0.6 * codedBytes, ...Array<number>(12).fill(objectBytes)].map(Math.round))
     })
     const outlookOn = async (rig: Rig): Promise<string | undefined> => {

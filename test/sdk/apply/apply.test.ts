@@ -192,6 +192,41 @@ describe('apply', () => {
   )
 
   it(
+    'gives a new erasure policy no delay, and keeps that of a stored one',
+    onSite(
+      async ({ store }) => {
+        await store.apply(fileOf('buckets: { old: { erasure: { scheme: 2+2, after: 1h } } }'))
+        const file = fileOf('buckets: { old: { erasure: 2+2 }, fresh: { erasure: 2+2 } }')
+        const fields = [{ name: 'erasure', before: null, after: { scheme: '2+2', afterMs: 0 } }]
+        expect((await store.apply(file)).changes).to.eql([{ action: 'create', kind: 'bucket', name: 'fresh', fields }])
+        expect((await store.apply(file)).changes).to.eql([])
+        expect((await store.erasure.status()).buckets.map(({ afterMs }) => afterMs)).to.eql([0, 3_600_000])
+      },
+      { storages: 4 },
+    ),
+  )
+
+  it(
+    'gives new buckets the default scheme unless they turn it off, and changes nothing in a second run',
+    onSite(
+      async ({ store }) => {
+        const coded = async (): Promise<string[]> => (await store.erasure.status()).buckets.map(({ bucket }) => bucket)
+        const unfit = await failureOf(store.apply(fileOf('defaults: { erasure: 4+2 }')))
+        expect(unfit.message).to.include('does not fit')
+        const first = fileOf('{ defaults: { erasure: 2+2 }, buckets: { one: {}, plain: { erasure: off } } }')
+        const second = fileOf('buckets: { two: {}, bare: { erasure: off } }')
+        expect((await store.apply(first)).warnings.join()).to.include('survive less than replicas')
+        await store.apply(second)
+        for (const file of [first, second]) expect((await store.apply(file)).changes).to.eql([])
+        expect(await coded()).to.eql(['one', 'two'])
+        await store.apply(fileOf('{ defaults: { erasure: off }, buckets: { three: {} } }'))
+        expect(await coded()).to.eql(['one', 'two'])
+      },
+      { storages: 4 },
+    ),
+  )
+
+  it(
     'seals keys under a master key that was rotated since the start',
     onRing(async ({ admin: store }) => {
       await store.admin.masterKey.rotate(newKey)

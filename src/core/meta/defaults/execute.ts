@@ -5,10 +5,11 @@
  */
 
 import { limitedCopies, noReplicaLimit } from '../../../model/disks/replica-limit.ts'
+import { isValidScheme } from '../../../model/erasure/scheme.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import { copiesDefault } from '../../../model/limits.ts'
 import { requireMasterKey } from '../access/bucket-settings.ts'
-import { refuse } from '../refuse.ts'
+import { demand, refuse } from '../refuse.ts'
 import { getChunk, putChunk, targetOf } from '../replicas/chunks.ts'
 import { getDisk } from '../replicas/nodes.ts'
 import type { Command } from '../schema/commands.ts'
@@ -41,6 +42,9 @@ export function executeDefaultsCommand(tx: Transaction, command: DefaultsCommand
         minioCompatible: (command.minioCompatible ?? before.minioCompatible) || undefined,
       })
     }
+    case 'setErasureDefault':
+      demand(command.scheme === undefined || isValidScheme(command.scheme), 'the erasure scheme is not valid')
+      return putDefaults(tx, { ...before, erasure: command.scheme })
     case 'raiseReplicaLimit':
       if (before.replicaLimit === noReplicaLimit || command.limit <= before.replicaLimit) return
       return putDefaults(tx, { ...before, replicaLimit: Math.min(command.limit, copiesDefault) })

@@ -11,6 +11,8 @@ export const defaultsKey: Uint8Array = utf8('2')
 
 const ownership = optional(oneOf(objectOwnerships))
 
+const scheme = struct({ k: uint, m: uint })
+
 const defaultsFields = struct({
   /** 1 to 3 in mode `grow`. */
   replicaLimit: uint,
@@ -24,6 +26,8 @@ export const defaultsRecord = trailing(defaultsFields, {
   virtualHost: bool,
   /** For every bucket without a period of its own (../undo/schema.ts). Absent: off. */
   undo: struct({ periodMs: uint, sinceMs: uint }),
+  /** Since cluster version 7: new buckets get this erasure coding policy, without a delay. */
+  erasure: scheme,
 })
 export type DefaultsRecord = TypeOf<typeof defaultsRecord>
 
@@ -65,6 +69,8 @@ export const defaultsCommands = {
       virtualHost: optional(bool),
     }),
   },
+  /** An absent `scheme` turns it off. */
+  setErasureDefault: { tag: 1700, body: struct({ nowMs: uint, scheme: optional(scheme) }) },
   /** Ignored in mode `fixed`, and if the limit is as high already. */
   raiseReplicaLimit: { tag: 351, body: struct({ nowMs: uint, limit: uint }) },
   /** Raises the targets of these chunks as far as the limit allows. */

@@ -5,6 +5,7 @@ import { expiringVersion, volumesVersion } from '../../../model/volumes.ts'
 import type { CommitId } from '../../../model/ids.ts'
 import { expiringOfKey } from '../../volume/keys.ts'
 import { getBucketSettings, initSettings, removeSettings } from '../access/bucket-settings.ts'
+import { getDefaults } from '../defaults/read.ts'
 import { announceFeed } from '../feed/record.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import type { BucketSettings } from '../schema/bucket-settings.ts'
@@ -36,8 +37,12 @@ export function createBucket(tx: Transaction, name: string, commitId: CommitId, 
   if (tx.cluster().buckets >= bucketsMax) {
     refuse('OVERLOADED', `the cluster has ${bucketsMax} buckets: remove one, or use prefixes in one bucket`)
   }
+  const number = tx.cluster().nextBucket
   addBucket(tx, name, commitId)
   initSettings(tx, name, owned?.owner, owned?.change)
+  // Also if the cluster no longer holds the scheme. Puts then store replicas.
+  const { erasure } = getDefaults(tx)
+  if (erasure !== undefined) putPolicy(tx, number, name, [{ ...erasure, afterMs: 0 }])
   return { ok: true, kind: 'bucket', name, createdMs: tx.nowMs }
 }
 

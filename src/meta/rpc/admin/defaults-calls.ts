@@ -1,6 +1,7 @@
 /** The admin calls for the cluster's defaults. */
 
 import { replicaModes } from '../../../model/disks/replica-limit.ts'
+import { formatScheme, parseScheme } from '../../../model/erasure/scheme.ts'
 import { bucketDefaultsVersion, objectOwnerships } from '../../../model/objects/bucket-config.ts'
 import { nameOf } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -9,6 +10,7 @@ import { recordMasterKey } from '../data/bucket-calls.ts'
 import { requireVersion } from '../proposals.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { proposeTo } from '../propose.ts'
+import { checkDefaultScheme } from './erasure-calls.ts'
 
 function switchOf(text: string, field: string): boolean | undefined {
   return text === '' ? undefined : nameOf(text, ['on', 'off'], field) === 'on'
@@ -27,6 +29,7 @@ export function createDefaultsCalls(
       minioCompatible = false,
       virtualHost = false,
       undo,
+      erasure,
     } = deps.machine.points.defaults()
     return {
       replicaLimit,
@@ -35,6 +38,7 @@ export function createDefaultsCalls(
       minioCompatible,
       virtualHost,
       undoMs: undo?.periodMs ?? 0,
+      erasure: erasure === undefined ? '' : formatScheme(erasure),
     }
   }
   return {
@@ -58,13 +62,19 @@ export function createDefaultsCalls(
         objectOwnership: ownerships.map((name) => (name === 'none' ? undefined : name)),
         lowersReplicas: lowerReplicas,
       } as const
+      const scheme = ['', 'off'].includes(request.erasure) ? undefined : parseScheme(request.erasure)
+      // Before any change, so that a scheme that does not fit changes nothing.
+      const warnings = scheme === undefined ? [] : await checkDefaultScheme(deps, scheme, caller)
       if (Object.values(switches).some((value) => value !== undefined)) {
         requireVersion(bucketDefaultsVersion, deps.machine.cluster()?.version)
         if (switches.encrypts === true) await recordMasterKey(deps)
         await proposeTo(deps, { kind: 'setBucketDefaults', nowMs: command.nowMs, ...switches }, undefined, caller)
       }
       await proposeTo(deps, command, undefined, caller)
-      return describe()
+      // An earlier cluster version has no scheme to turn off.
+      if (scheme !== undefined || (request.erasure === 'off' && deps.machine.points.defaults().erasure !== undefined))
+        await proposeTo(deps, { kind: 'setErasureDefault', nowMs: command.nowMs, scheme }, undefined, caller)
+      return { ...describe(), warnings }
     },
   }
 }

@@ -3,8 +3,16 @@
 import { diskName } from '../../../model/disks/name.ts'
 import { placedScheme } from '../../../core/erasure/layout.ts'
 import { toleranceOf, whyUnfit } from '../../../core/erasure/tolerance.ts'
-import { type BucketErasureRecord, bucketErasureRecord, erasureKeys } from '../../../core/meta/stripes/schema.ts'
 import {
+  type BucketErasureRecord,
+  bucketErasureRecord,
+  erasureKeys,
+  type ErasurePolicy,
+} from '../../../core/meta/stripes/schema.ts'
+import {
+  allowsCodedWrites,
+  codedWritesVersion,
+  defaultDelayMs,
   erasureVersion,
   formatScheme,
   parseScheme,
@@ -13,13 +21,16 @@ import {
   skipReasons,
 } from '../../../model/erasure/scheme.ts'
 import { stripeCuts } from '../../../core/object/stripe-cuts.ts'
+import type { ErasureTolerance } from '../../../model/erasure/tolerance.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { copiesDefault } from '../../../model/limits.ts'
 import { checkBucketOrVolumes, volumesBucket } from '../../../model/names.ts'
 import { safeCounter } from '../../../wire/checks.ts'
-import type { holdfast } from '../../../wire/messages.ts'
+import { type holdfast, v1 } from '../../../wire/messages.ts'
 import { conversionOf } from '../../control/erasure/queue-reader.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { comesBack, type DiskView, locationOfNode, type NodeView } from '../../control/nodes/views.ts'
+import { placeStripes } from '../../control/placement/place-stripes.ts'
 import type { Caller } from '../callers.ts'
 import { bucketNotFound } from '../data/suggest.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
@@ -127,18 +138,12 @@ function schemeWarnings(before: BucketErasureRecord | undefined, { k, m }: Schem
   ]
 }
 
-async function setErasure(
+/** Throws CONDITION_FAILED if the cluster cannot hold the scheme. */
+function checkFit(
   deps: HandlerDeps,
-  request: holdfast.v1.SetErasureRequest,
-  ticket: Ticket | undefined,
-  caller: Caller,
-): Promise<holdfast.v1.SetErasureReply.$Properties> {
-  const { bucket } = request
-  checkBucketOrVolumes(bucket)
-  const scheme = parseScheme(request.scheme)
-  const policy = [{ ...scheme, afterMs: safeCounter(request.afterMs, 'after_ms') }]
-  const leader = await currentLeader(deps, caller)
-  const before = (await findBucket(deps, bucket, true))?.record
+  leader: Leadership,
+  scheme: Scheme,
+): { tolerance: ErasureTolerance; warnings: string[] } {
   const disks = disksInService(leader)
   const nodes = nodesInService(leader, disks)
   const locations = nodes.map((node) => ({
@@ -152,14 +157,56 @@ async function setErasure(
     const message = `erasure scheme ${formatScheme(scheme)} does not fit this cluster: ${why}`
     throw new StoreError('CONDITION_FAILED', message, { outcome: 'definite' })
   }
-  await proposeTo(deps, { kind: 'setErasure', nowMs: deps.env.clock.wallMs(), bucket, policy }, ticket, caller)
+  const warnings = [...awayWarnings(nodes), ...diskWarnings(leader, disks, placed)]
+  return { tolerance: toleranceOf(placed, locations), warnings }
+}
+
+/** Checks the scheme for new buckets as that of one bucket. Resolves to the warnings, of which the first is its price. */
+export async function checkDefaultScheme(deps: HandlerDeps, scheme: Scheme, caller: Caller): Promise<string[]> {
+  const leader = await currentLeader(deps, caller)
+  requireVersion(codedWritesVersion, deps.machine.cluster()?.version)
+  const { tolerance, warnings } = checkFit(deps, leader, scheme)
+  const [coded, replicated] = [tolerance.survivesMachines, Math.min(tolerance.machines, copiesDefault) - 1]
+  const price =
+    coded < replicated
+      ? `stripes survive less than replicas: of ${tolerance.machines} machines, ${formatScheme(scheme)} can lose ${coded} and replicas ${replicated}`
+      : `stripes can survive less than replicas: the loss of more than ${scheme.m} disks at once is more likely to lose data`
+  return [price, ...warnings]
+}
+
+/** True if a default put would get the disks for a stripe now. */
+function codesPuts({ context, topology }: Leadership, bucket: string, { k, m, afterMs }: ErasurePolicy): boolean {
+  if (afterMs > 0 || !allowsCodedWrites(bucket, context.version)) return false
+  const request = new v1.PlaceRequest({ chunks: 1, copies: copiesDefault })
+  const { placements } = placeStripes(context, topology, request, new v1.StripeScheme({ data: k, parity: m }))
+  return (placements ?? []).length > 0
+}
+
+async function setErasure(
+  deps: HandlerDeps,
+  request: holdfast.v1.SetErasureRequest,
+  ticket: Ticket | undefined,
+  caller: Caller,
+): Promise<holdfast.v1.SetErasureReply.$Properties> {
+  const { bucket } = request
+  checkBucketOrVolumes(bucket)
+  const scheme = parseScheme(request.scheme)
+  const givenMs = request.keepsDelay ? undefined : safeCounter(request.afterMs, 'after_ms')
+  const leader = await currentLeader(deps, caller)
+  const before = (await findBucket(deps, bucket, true))?.record
+  const afterMs = givenMs ?? before?.policy[0]?.afterMs ?? defaultDelayMs(bucket, leader.context.version)
+  const policy = { ...scheme, afterMs }
+  const { tolerance, warnings } = checkFit(deps, leader, scheme)
+  const nowMs = deps.env.clock.wallMs()
+  await proposeTo(deps, { kind: 'setErasure', nowMs, bucket, policy: [policy] }, ticket, caller)
   // Every put that begins after the reply then knows the policy.
   if (leader.context.version >= stripeCuts.version) {
     await caller.wait(new Promise<void>((resolve) => deps.env.clock.after(stripeCuts.policyFreshMs, resolve)))
   }
   return {
-    tolerance: toleranceOf(placed, locations),
-    warnings: [...awayWarnings(nodes), ...schemeWarnings(before, scheme), ...diskWarnings(leader, disks, placed)],
+    tolerance,
+    warnings: [...warnings, ...schemeWarnings(before, scheme)],
+    timing: { afterMs, codesPuts: codesPuts(leader, bucket, policy) },
   }
 }
 
@@ -205,6 +252,7 @@ async function bucketStatus(
     ...common,
     scheme: formatScheme(policy),
     afterMs: policy.afterMs,
+    codesPuts: codesPuts(leader, name, policy),
     codedBytes,
     returningBytes: unsealingBytes,
     pendingBytes: survey.pendingBytes,

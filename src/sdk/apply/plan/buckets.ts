@@ -1,6 +1,7 @@
 /** Plans buckets, their settings and quotas. No plan deletes a bucket or an object. */
 
 import type { Field } from '../../../model/document-field.ts'
+import { erasureLimits } from '../../../model/erasure/scheme.ts'
 import { quote } from '../../../model/names.ts'
 import {
   type BucketChange,
@@ -99,7 +100,7 @@ function warnOfLosses(plan: Plan, field: Field, before: BucketConfig, change: Bu
 }
 
 export function planBucket(plan: Plan, wanted: WantedBucket, observed: Observed, commitId: string): void {
-  const { name, field, erasure } = wanted
+  const { name, field } = wanted
   const found = observed.buckets.get(name)
   const before = found?.config ?? {}
   const settings = completed(wanted, before, observed)
@@ -126,7 +127,19 @@ export function planBucket(plan: Plan, wanted: WantedBucket, observed: Observed,
   if (change.policy) plan.warn(field.near('policy'), wanted.policyWarnings)
   warnOfLosses(plan, field, before, change)
   planQuota(plan, differs, wanted, observed)
-  if (!differs('erasure', observed.erasure.get(name), erasure)) return
-  if (erasure) plan.call(field.near('erasure'), 'setErasure', { bucket: name, ...erasure })
+  planErasure(plan, differs, wanted, observed)
+}
+
+function planErasure(plan: Plan, differs: Differs, { name, field, erasure }: WantedBucket, observed: Observed): void {
+  const stored = observed.erasure.get(name)
+  const defaultMs = observed.hasCodedWrites === true ? 0 : erasureLimits.afterDefaultMs
+  const policy = erasure && { scheme: erasure.scheme, afterMs: erasure.afterMs ?? stored?.afterMs ?? defaultMs }
+  // `off` keeps the cluster's default away from a new bucket, also if this run sets that default.
+  const undoesDefault =
+    policy === null &&
+    observed.buckets.get(name) === undefined &&
+    (Boolean(observed.defaults?.erasure) || plan.calls.some(({ request }) => request.setDefaults?.erasure))
+  if (!differs('erasure', stored, policy) && !undoesDefault) return
+  if (policy) plan.call(field.near('erasure'), 'setErasure', { bucket: name, ...policy })
   else plan.call(field.near('erasure'), 'clearErasure', { name })
 }

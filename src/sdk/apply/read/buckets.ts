@@ -4,7 +4,7 @@ import { parseBucketPolicy } from '../../../core/auth/bucket-policy.ts'
 import type { Field } from '../../../model/document-field.ts'
 import { present } from '../../../core/s3/buckets/fields.ts'
 import { corsOfJson, lifecycleOfJson } from '../../../core/s3/buckets/rules-json.ts'
-import { erasureLimits, formatScheme, parseScheme } from '../../../model/erasure/scheme.ts'
+import { formatScheme, parseScheme } from '../../../model/erasure/scheme.ts'
 import { checkBucketName, quote } from '../../../model/names.ts'
 import { type AclGrant, aclGroups, aclPermissions, retentionModes } from '../../../model/objects/attributes.ts'
 import {
@@ -46,11 +46,17 @@ export interface ErasurePolicy {
   readonly afterMs: number
 }
 
+interface WantedPolicy {
+  readonly scheme: string
+  /** Undefined: a stored policy keeps its delay. */
+  readonly afterMs: number | undefined
+}
+
 export interface WantedBucket extends Named {
   readonly settings: BucketChange
   readonly policyWarnings: readonly string[]
   readonly quota: Quota | null | undefined
-  readonly erasure: ErasurePolicy | null | undefined
+  readonly erasure: WantedPolicy | null | undefined
   /** 0: off. */
   readonly undoMs: number | 'default' | undefined
 }
@@ -68,10 +74,10 @@ export function readQuota(field: Field): Quota | null {
   return Object.keys(quota).length === 0 ? null : quota
 }
 
-function readErasure(field: Field): ErasurePolicy {
+function readErasure(field: Field): WantedPolicy {
   const after = field.isMapping ? field.members(['scheme', 'after']).after : undefined
   const text = (field.isMapping ? required(field, 'scheme') : field).text()
-  const afterMs = after === undefined ? erasureLimits.afterDefaultMs : durationOf(after)
+  const afterMs = after && durationOf(after)
   return { scheme: field.check(() => formatScheme(parseScheme(text))), afterMs }
 }
 

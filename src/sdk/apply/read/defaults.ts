@@ -2,6 +2,7 @@
 
 import { replicaModes } from '../../../model/disks/replica-limit.ts'
 import type { Field } from '../../../model/document-field.ts'
+import { formatScheme, parseScheme } from '../../../model/erasure/scheme.ts'
 import { objectOwnerships } from '../../../model/objects/bucket-config.ts'
 import { checkUndoPeriod } from '../../../model/objects/undo.ts'
 import type { DefaultsChange } from '../../defaults/types.ts'
@@ -22,15 +23,29 @@ export function readPeriod(field: Field): number {
   return periodMs ?? 0
 }
 
+function readScheme(field: Field): string {
+  const text = field.text()
+  return field.check(() => formatScheme(parseScheme(text)))
+}
+
 export function readDefaults(field: Field): WantedDefaults {
-  const names = ['undo', 'replicas', 'objectOwnership', 'encryption', 'minioCompatible', 'virtualHost'] as const
-  const { undo, replicas, objectOwnership, encryption, minioCompatible, virtualHost } = membersOf(field, names)
+  const names = [
+    'undo',
+    'replicas',
+    'objectOwnership',
+    'encryption',
+    'minioCompatible',
+    'virtualHost',
+    'erasure',
+  ] as const
+  const { undo, replicas, objectOwnership, encryption, minioCompatible, virtualHost, erasure } = membersOf(field, names)
   const change = {
     replicas: replicas?.choice(replicaModes),
     objectOwnership: unlessOff(objectOwnership, (one) => one.choice(objectOwnerships)),
     encryption: encryption && flagOf(encryption),
     minioCompatible: minioCompatible && flagOf(minioCompatible),
     virtualHost: virtualHost && flagOf(virtualHost),
+    erasure: unlessOff(erasure, readScheme),
   }
   return { field, change, undoMs: undo && readPeriod(undo) }
 }

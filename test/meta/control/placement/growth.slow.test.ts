@@ -151,6 +151,7 @@ describe('replicas that grow', () => {
       minioCompatible: false,
       virtualHost: false,
       undoMs: 0,
+      erasure: null,
     })
     const lowered = await failureOf(cluster.run(store.admin.defaults.set({ lowerReplicas: true })))
     expect(lowered.code).to.equal('CONDITION_FAILED')

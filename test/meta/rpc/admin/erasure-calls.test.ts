@@ -3,6 +3,7 @@
 import { expect } from 'chai'
 import type { ErasureSurvey } from '../../../../src/model/erasure/progress.ts'
 import { metaMethods as meta } from '../../../../src/wire/methods.ts'
+import { failureOf } from '../../../support/outcomes.ts'
 import { bucket as stripedBucket, chunkBytes, onStripes } from '../../../support/stripes.ts'
 import { id, MetaKit } from '../../kit.ts'
 
@@ -44,6 +45,15 @@ describe('meta service: erasure coding', () => {
     expect((await kit.call(meta.erasureStatus, {})).buckets).to.deep.equal([])
     const [cleared] = (await kit.call(meta.erasureStatus, { bucket: 'photos' })).buckets
     expect(cleared).to.include({ bucket: 'photos', scheme: '', pendingBytes: 0, complete: true })
+  })
+
+  it('gives a new policy an hour, and new buckets no scheme, below cluster version 7', async () => {
+    const { timing } = await (await openLeader()).kit.call(meta.setErasure, { ...photos, keepsDelay: true })
+    expect(timing).to.include({ afterMs: 3_600_000, codesPuts: false })
+    const { kit } = await openLeader(6)
+    const error = await failureOf(kit.call(meta.setDefaults, { erasure: '4+2' }))
+    expect(error).to.include({ code: 'INCOMPATIBLE_VERSION' })
+    expect((await kit.call(meta.setDefaults, { erasure: 'off' })).erasure).to.equal('')
   })
 
   it('counts nodes that are down or in maintenance, with a warning', async () => {

@@ -19,6 +19,7 @@ import {
   type PageChunk,
   type StoredReplicaState,
 } from '../../../core/meta/schema/records.ts'
+import { partOwnerRecord, uploadKeys } from '../../../core/meta/schema/upload-records.ts'
 import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
 import { etagOfChunks } from '../../../core/object/sums.ts'
 import { erasureLimits } from '../../../model/erasure/scheme.ts'
@@ -228,9 +229,11 @@ function stripesInPage(
     }
     ids.add(points.chunk(id)?.stripe)
   }
+  // The stripes of a part name the manifest of its upload.
+  const owner = points.records.get(uploadKeys.partOwner(manifest), partOwnerRecord)?.table ?? manifest
   return [...ids].flatMap((id) => {
     const stripe = readStripe(points.records, id)
-    return stripe?.record.manifest === manifest ? [toStripe(disks, stripe)] : []
+    return stripe?.record.manifest === owner ? [toStripe(disks, stripe)] : []
   })
 }
 

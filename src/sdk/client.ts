@@ -38,6 +38,7 @@ import type { ReadDeps } from './read/chunk-read.ts'
 import type { DownloadDeps } from './read/download.ts'
 import { StripeReads } from './read/stripes/stripe-reads.ts'
 import { GatherBudget } from './body/gather-budget.ts'
+import type { WriteTuning } from './body/put-body.ts'
 import { ClusterVersion } from './meta/cluster-version.ts'
 import { Commits } from './write/commits.ts'
 import { Leases } from './write/leases.ts'
@@ -154,7 +155,7 @@ function historyCalls(deps: Parameters<typeof createUndo>[0], store: () => Store
 }
 
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
-export function createClient(ports: Env, options: ClientOptions, tuning?: Partial<VolumeTuning>): Store {
+export function createClient(ports: Env, options: ClientOptions, tuning?: Partial<VolumeTuning & WriteTuning>): Store {
   checkAddresses(options.meta)
   const { wan } = options
   const env = wan === undefined ? ports : { ...ports, net: wan.meter(ports.net) }
@@ -174,7 +175,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const placements = new Placements(env, meta, writes, retryMs)
   const leases = new Leases(env, meta, placements.space)
   const backgroundWork = new Set<Promise<void>>()
-  const shared = { env, meta, streams, retryMs }
+  const shared = { env, meta, streams, retryMs, tuning }
   const upload = {
     ...shared,
     streams: relay?.uploads ?? streams,

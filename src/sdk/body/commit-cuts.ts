@@ -40,14 +40,15 @@ export class CommitCuts {
 
   /** Undefined if the put is too small for a stripe. A cut object has the etag of default chunks. */
   cutterOf(operation: PutOperation, isEncrypted: boolean, extra: ChunkAllowance): StripeCutter | undefined {
-    const { chunkBytes, gathering } = this.#deps
+    const { chunkBytes, gathering, tuning } = this.#deps
+    const bytesMin = tuning?.stripeBytesMin ?? stripeCuts.objectBytesMin
     const part = operation[partFields]?.number ?? 1
-    if (part === 1 && sizeAtMost(operation) < stripeCuts.objectBytesMin) return undefined
+    if (part === 1 && sizeAtMost(operation) < bytesMin) return undefined
     const isFixed = chunkBytes !== limits.chunkBytesDefault || !(isEncrypted || hasDefaultChunks(operation))
     const { bucket, body, size: plainSize = sizeOfBody(body) } = operation.put
     const size = isEncrypted && plainSize !== undefined ? encryptedLength(plainSize) : plainSize
     const policy = (): Scheme => this.#policyOf(bucket)
-    const shared = { holdable: this.#holdable, gathering, parity: this.parity }
+    const shared = { holdable: this.#holdable, gathering, parity: this.parity, chunkBytes, bytesMin }
     return new StripeCutter({ policy, size, part, extra, isFixed, ...shared })
   }
 }

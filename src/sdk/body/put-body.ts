@@ -22,7 +22,18 @@ import { type BufferPool, type ChunkSource, isInMemory, isReplayable, openBody, 
 import type { GatherBudget } from './gather-budget.ts'
 import { Rewindable } from './rewindable.ts'
 
+/** Lets a simulation reach stripes and staged pages with small objects. */
+export interface WriteTuning {
+  /** Replaces `stripeCuts.objectBytesMin`. */
+  readonly stripeBytesMin: number
+  /** A put with more chunks stages its manifest, also if that has one page. */
+  readonly inlineChunksMax: number
+  /** Limits the time for which a client stores replicas after a stripe has failed. */
+  readonly pauseMaxMs: number
+}
+
 export interface BodyDeps {
+  readonly tuning?: Partial<WriteTuning> | undefined
   readonly env: Env
   readonly pool: BufferPool
   readonly chunkBytes: number

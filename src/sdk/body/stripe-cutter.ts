@@ -44,6 +44,10 @@ export interface CutOptions {
   readonly policy: () => Scheme
   /** The chunks must keep their lengths. */
   readonly isFixed?: boolean
+  /** The length of a full chunk. */
+  readonly chunkBytes?: number
+  /** A smaller body gets no stripes. */
+  readonly bytesMin?: number
   readonly parity?: ParityMemory
   /** The stored size of the body, if it is known. */
   readonly size: number | undefined
@@ -103,8 +107,8 @@ export class StripeCutter {
   }
 
   get #encodes(): boolean {
-    const { size = this.#readBytes, policy } = this.#options
-    return size >= stripeCuts.objectBytesMin && policy().m > 0
+    const { size = this.#readBytes, policy, bytesMin = stripeCuts.objectBytesMin } = this.#options
+    return size >= bytesMin && policy().m > 0
   }
 
   /** Memory is short. Only a gateway then cuts a large object too, because its etags vary with its load anyway. */
@@ -142,7 +146,7 @@ export class StripeCutter {
   }
 
   #beginStripe(piece: Piece, available: number): CutPiece[] {
-    const { size, policy, parity } = this.#options
+    const { size, policy, parity, chunkBytes = limits.chunkBytesDefault } = this.#options
     const { length } = piece.bytes
     const scheme = policy()
     const { k, m } = scheme
@@ -150,8 +154,7 @@ export class StripeCutter {
     const count = chunksPerStripe(isAlone ? 1 : available, k)
     const isCut = this.#isWorthCutting(length) && this.#mayAdd(k - count)
     // A body of unknown size is taken to go on while its chunks are full.
-    const coming =
-      size === undefined ? Number(length >= limits.chunkBytesDefault) * k : Math.ceil((size - this.#readBytes) / length)
+    const coming = size === undefined ? Number(length >= chunkBytes) * k : Math.ceil((size - this.#readBytes) / length)
     const left = isCut ? count : Math.min(k, 1 + coming)
     this.#open = { length, left, cuts: isCut ? k / count : 1 }
     const [first, ...rest] = this.#slice(piece) as [Piece, ...Piece[]]

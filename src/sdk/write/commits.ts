@@ -137,7 +137,7 @@ export class Commits {
     this.#write = write
     this.#shared = new SharedCommits(deps, this.#slots)
     this.#nothing = uploadedNothing(deps.env)
-    this.#preflight = new Preflight(deps.meta, deps.chunkBytes, deps.env.clock)
+    this.#preflight = new Preflight(deps.meta, deps.chunkBytes, deps.env.clock, deps.tuning?.stripeBytesMin)
     this.#cuts = new CommitCuts(deps, (bucket) => this.#preflight.policy(bucket))
   }
 

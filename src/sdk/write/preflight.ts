@@ -50,8 +50,10 @@ export class Preflight {
   readonly #mayEncrypt = new Set<string>()
   readonly #policies = new Map<string, Scheme & { readonly askedMs: number }>()
   readonly #clock: Clock
+  readonly #stripeBytesMin: number
 
-  constructor(meta: MetaCaller, chunkBytes: number, clock: Clock) {
+  constructor(meta: MetaCaller, chunkBytes: number, clock: Clock, stripeBytesMin: number = stripeCuts.objectBytesMin) {
+    this.#stripeBytesMin = stripeBytesMin
     this.#clock = clock
     this.#meta = meta
     this.#chunkBytes = chunkBytes
@@ -90,7 +92,7 @@ export class Preflight {
   }
 
   #needsPolicy(bucket: string, size: number): boolean {
-    if (size < stripeCuts.objectBytesMin) return false
+    if (size < this.#stripeBytesMin) return false
     const known = this.#policies.get(bucket)
     return known === undefined || this.#clock.monotonicMs() - known.askedMs >= stripeCuts.policyFreshMs
   }

@@ -259,13 +259,19 @@ export class Upload {
     }
     for (const one of cutter?.flush() ?? []) await this.#send(one, part)
     this.#stripes?.end()
-    if (this.#staged > 0 && this.#page.length > 0) this.#stagePage()
+    if (this.#page.length > this.#inlineChunksMax) this.#stagePage()
     if (this.#staged > 0) await this.#staging
     // An abort rejects these.
     for (const write of this.#running) await write.met
     if (!this.isQuiet) await this.#waitForStragglers()
     throwIfAborted(this.#scope.signal)
     this.#isStored = true
+  }
+
+  /** The chunks that the commit itself can name. */
+  get #inlineChunksMax(): number {
+    if (this.#staged > 0) return 0
+    return this.#options.chunksMax ?? this.#deps.tuning?.inlineChunksMax ?? limits.pageChunksMax
   }
 
   async #send(piece: CutPiece, part: number): Promise<void> {
@@ -463,7 +469,7 @@ export class Upload {
       etag: toHex(this.#etag.finish(this.#deps.env.hasher.sumInto.bind(this.#deps.env.hasher))),
       stagedPages: this.#staged,
       chunks: this.#staged > 0 ? [] : this.#page.map((write) => write.ref()),
-      blockSums: this.#options.cutter?.blockSums(),
+      blockSums: this.#staged > 0 ? undefined : this.#options.cutter?.blockSums(),
       stripes: this.#stripes && stripeRefsOf(this.named),
     }
   }

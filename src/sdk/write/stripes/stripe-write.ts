@@ -13,6 +13,7 @@ import { provesParity } from '../../../core/erasure/proof.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { taskOf } from '../../../ports/tasks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import type { BodyDeps } from '../../body/put-body.ts'
 import { Scope, throwIfAborted } from '../../call/scope.ts'
 import type { PutFields } from '../../transport/chunk-streams.ts'
 import { HeldChunk, type HeldDeps } from '../held-chunk.ts'
@@ -31,7 +32,7 @@ const pauseMs = { failure: 5_000, proof: 60_000 } as const
 /** Bad memory may spoil one stripe in a million, so later successes do not end the finding. */
 const proofTask = { failsForMs: 86_400_000 } as const
 
-export type StripeDeps = WriteDeps & RecopyDeps & HeldDeps
+export type StripeDeps = WriteDeps & RecopyDeps & HeldDeps & Pick<BodyDeps, 'tuning'>
 
 export interface StripePlan {
   readonly kind: StripeKind
@@ -174,12 +175,17 @@ export class StripeWrite {
       for (const ack of acks) if (!isCurrent(ack)) this.#plan.suspects.add(ack.target.disk)
     if (this.#isProved) this.#count('given-up')
     this.#isProved = false
-    this.#deps.placements.stripes.pause(pauseMs.failure)
+    this.#pause(pauseMs.failure)
     return this.#replicateStored(signal)
   }
 
   #count(result: 'written' | 'given-up'): void {
     this.#deps.env.metrics.count('holdfast_put_stripes_total', 1, { result })
+  }
+
+  #pause(forMs: number): void {
+    const { placements, tuning } = this.#deps
+    placements.stripes.pause(Math.min(forMs, tuning?.pauseMaxMs ?? forMs))
   }
 
   #giveUp(reason: StoreError): void {
@@ -191,7 +197,7 @@ export class StripeWrite {
     const failure = asStoreError(error, 'store a stripe')
     if (!this.#scope.signal.aborted) {
       this.#deps.env.log.info('stripe is stored as replicas', { code: failure.code, reason: failure.message })
-      this.#deps.placements.stripes.pause(forMs)
+      this.#pause(forMs)
     }
     this.#giveUp(failure)
   }

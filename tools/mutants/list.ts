@@ -18,6 +18,7 @@ import { erasureGuard } from './erasure/guard.ts'
 import { erasureRead } from './erasure/read.ts'
 import { erasureRepair } from './erasure/repair.ts'
 import { erasureSeal } from './erasure/seal.ts'
+import { erasureWritten } from './erasure/written.ts'
 import { batches } from './identity/apply.ts'
 import { enrollment } from './identity/enrollment.ts'
 import { keyRing } from './identity/key-ring.ts'
@@ -448,5 +449,6 @@ export const mutants: readonly Mutant[] = [
   ...erasureRead,
   ...erasureRepair,
   ...erasureSeal,
+  ...erasureWritten,
   ...erasureFsck,
 ]

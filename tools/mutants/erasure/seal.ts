@@ -4,15 +4,16 @@ import { type Finder, type Mutant, mutant } from '../mutant.ts'
 
 const test: Finder = { by: 'test', file: 'test/core/meta/stripes/seal.test.js' }
 const seal = 'core/meta/stripes/seal.js'
+const create = 'core/meta/stripes/create.js'
 
 export const erasureSeal: readonly Mutant[] = [
   mutant('erasure rule 1: a seal lowers the tolerated failures', seal, test, [
     'body.parity.length >= chunk.copies - 1',
     'true',
   ]),
-  mutant('erasure rule 1: a seal puts two members on one node', seal, test, ['health.isWhole', 'true']),
-  mutant('erasure rule 1: a seal overfills a zone', seal, test, ['health.zoneSpare >= 0', 'true']),
-  mutant('erasure rule 1: a seal ignores the generation of a disk', seal, test, [
+  mutant('erasure rule 1: a seal puts two members on one node', create, test, ['health.isWhole', 'true']),
+  mutant('erasure rule 1: a seal overfills a zone', create, test, ['health[`${level}Spare`] >= 0', 'true']),
+  mutant('erasure rule 1: a seal ignores the generation of a disk', create, test, [
     'soundDisk(tx, disk, generation)',
     'soundDisk(tx, disk)',
   ]),

@@ -17,11 +17,12 @@ import { turns } from '../../tools/turns.ts'
 describe('sim: erasure coding', () => {
   const options = { turns, chaosMs: 4000, healMs: 120_000, erasure: true }
 
-  it('converts, loses, rebuilds and unseals stripes under faults, and keeps every object', async () => {
+  it('converts, writes, gives up, loses, rebuilds and unseals stripes under faults, and keeps every object', async () => {
     const total = noErasureCounts()
-    // Seed 4 has a node for each member, and seed 8 has three nodes.
-    for (const seed of [4, 8]) {
+    // Seed 4 has a node for each member, and seed 8 has three nodes. The others run only while a count is 0.
+    for (const seed of [4, 8, 2, 19, 5, 7]) {
       addErasureCounts(total, (await simulate({ ...options, seed })).erasure ?? noErasureCounts())
+      if (seed !== 4 && !Object.values(total).includes(0)) break
     }
     for (const [name, count] of Object.entries(total)) expect(count, name).to.be.at.least(1)
   })

@@ -4,7 +4,6 @@ import { asStoreError, type StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
-import type { VolumeTuning } from '../../sdk/volumes/engine/tuning.ts'
 import type { SimWorker, WorkloadOptions } from './workload.ts'
 
 export const chunkBytes = 64 * 1024
@@ -22,7 +21,7 @@ export abstract class StoreWorker<Options extends StoreWorkerOptions> implements
   trouble = ''
   done = 0
 
-  constructor(options: Options, tuning?: VolumeTuning) {
+  constructor(options: Options, tuning?: Parameters<typeof createClient>[2]) {
     this.options = options
     const { random, env, meta } = options
     // Pinned seeds depend on the order of these draws.

@@ -65,6 +65,8 @@ export class RealDisk implements ReplicaDisk {
   readonly #leaving = new Map<ChunkId, AckedChunk>()
   readonly #deleted = new Set<ChunkId>()
   readonly #ever = new Set<ChunkId>()
+  /** Called when a writer begins to commit a member of its stripe here. */
+  onMember: ((request: PutRequest) => void) | undefined
   /** Acknowledged chunks that may lie beyond the log's watermark, because no later commit has covered them. */
   readonly #tail = new Set<ChunkId>()
   /** The engine of the process that runs; undefined until it is open. */
@@ -327,8 +329,9 @@ export class RealDisk implements ReplicaDisk {
    * A commit of the chunk began. Even if it fails, the log may have the chunk after a restart. Returns the chunks that
    * its watermark will cover.
    */
-  committing(id: ChunkId): ChunkId[] {
-    this.#deleted.delete(id)
+  committing(request: PutRequest): ChunkId[] {
+    if (request.sign !== undefined) this.onMember?.(request)
+    this.#deleted.delete(request.id)
     return [...this.#tail]
   }
 

@@ -13,7 +13,7 @@ import type {
 } from '../../storage/types.ts'
 
 export interface DiskWatcher {
-  committing(id: ChunkId): ChunkId[]
+  committing(request: PutRequest): ChunkId[]
   /** `covered` is what `committing` returned for this commit. */
   committed(request: PutRequest, covered: readonly ChunkId[]): void
   deleting(ids: readonly ChunkId[], diskId: string): void
@@ -79,7 +79,7 @@ export class WatchedEngine implements DiskEngine {
     return {
       write: (bytes) => writer.write(bytes),
       commit: async (): Promise<PutResult> => {
-        const covered = this.#disk.committing(request.id)
+        const covered = this.#disk.committing(request)
         const result = await writer.commit()
         this.#disk.committed(request, covered)
         return result

@@ -1,7 +1,6 @@
 /** The checks of stripes. Those named `check...` hold at all times and throw. The others hold after healing. */
 
 import { equalBytes } from '../../base/bytes.ts'
-import type { Command } from '../../core/meta/schema/commands.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { bucketRecord, nodeRecord } from '../../core/meta/schema/records.ts'
 import { bucketErasureRecord, erasureKeys, memberIds, type StripeRecord } from '../../core/meta/stripes/schema.ts'
@@ -10,7 +9,11 @@ import type { ChunkId } from '../../model/ids.ts'
 import { expectedParity, expectedSaving } from './parity.ts'
 import type { PlacedDisk, Truth } from './truth.ts'
 
-type Seal = Extract<Command, { kind: 'sealStripe' | 'sealDiskStripe' }>
+/** A member of a new stripe, and the disk that its command names. */
+export interface NamedMember {
+  readonly id: ChunkId
+  readonly disk: number
+}
 
 /** What is wrong, or undefined. */
 export type Problem = string | undefined
@@ -47,10 +50,9 @@ function parityProblem(truth: Truth, stripe: StripeRecord, isComplete: boolean):
   return wrong === undefined ? undefined : `parity chunk ${wrong} differs from a recomputation`
 }
 
-/** A seal that was applied lowers no chunk's tolerance, and its parity was stored and is right. */
-export function checkSeal(truth: Truth, seal: Seal, stripe: StripeRecord): void {
+/** A stripe that was sealed or written lowers no chunk's tolerance, and its parity was stored and is right. */
+export function checkNewStripe(truth: Truth, members: readonly NamedMember[], stripe: StripeRecord): void {
   const m = stripe.parity.length
-  const members = [...seal.data, ...seal.parity]
   const nodes = members.map(({ disk }) => truth.diskRecord(disk)?.node ?? `unknown disk ${disk}`)
   const stronger = stripe.data.find(({ copies }) => copies - 1 > m)
   const absent = members.find(
@@ -66,7 +68,7 @@ export function checkSeal(truth: Truth, seal: Seal, stripe: StripeRecord): void 
       members.map(({ disk }) => disk),
     ) ??
     parityProblem(truth, stripe, false)
-  if (problem !== undefined) throw new Error(`stripe ${stripe.parity[0]} was sealed, but ${problem}`)
+  if (problem !== undefined) throw new Error(`stripe ${stripe.parity[0]} was created, but ${problem}`)
 }
 
 /** The nemesis leaves k members intact, so only a wrong delete can leave fewer. */

@@ -5,7 +5,7 @@ import type { Seeded } from '../world/seed.ts'
 
 export interface ErasurePlan {
   readonly scheme: Scheme
-  /** The age at which objects are converted. */
+  /** The age at which objects are converted. At 0, writers encode. */
   readonly afterMs: number
   readonly nodes: number
   /** Set if the nodes are too few for one member each. */

@@ -8,6 +8,7 @@ import { memberIds } from '../../core/meta/stripes/schema.ts'
 import { erasureLimits, formatScheme, type Scheme } from '../../model/erasure/scheme.ts'
 import { asStoreError } from '../../model/errors.ts'
 import { type ChunkId, parseChunkId } from '../../model/ids.ts'
+import { limits } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
 import { metaMethods } from '../../wire/methods.ts'
 import { MetaCaller } from '../clients/meta-caller.ts'
@@ -21,12 +22,14 @@ import type { RealStorageHost } from '../cluster/storage-host.ts'
 import { SimProcess } from '../world/clock.ts'
 import type { Seeded } from '../world/seed.ts'
 import { checkTotals, conversionProblem, leakProblem, type Problem, stripeProblem } from './checks.ts'
-import { codedBucket, Slot, StripeClient } from './client.ts'
+import { codedBucket, Slot, stripeBytesMin, StripeClient } from './client.ts'
 import type { ErasurePlan } from './plan.ts'
 import { type Peek, type PlacedDisk, Truth } from './truth.ts'
 import { StripeWatch } from './watch.ts'
 
 const copies = 3
+/** The client that encodes most of what it puts. */
+const writer = 'e3'
 const rescrubPolls = 90_000 / pollMs
 
 export interface ErasureScenarioOptions {
@@ -39,7 +42,7 @@ export interface ErasureScenarioOptions {
   /** The time allowed for each step outside the faults. */
   readonly healMs: number
   readonly state: () => Peek | undefined
-  /** Called at each Combine command, so that faults hit the short steps of conversions and rebuilds. */
+  /** Called at Combine commands and writers' members, so that faults hit the short steps that make or rebuild stripes. */
   readonly provoke: () => void
 }
 
@@ -61,6 +64,8 @@ export class ErasureScenario implements StripeTargets {
   /** The scheme of the last request, or undefined for `off`. */
   #scheme: Scheme | undefined
   #policyChange: Promise<unknown> | undefined
+  /** Until they are aborted, the chunks of their parts must be as safe as those of objects. */
+  #hasOpenUploads = true
 
   constructor(options: ErasureScenarioOptions) {
     const { context, storages, plainBucket } = options
@@ -74,6 +79,12 @@ export class ErasureScenario implements StripeTargets {
         options.provoke()
       },
     )
+    for (const { disk } of this.#disks) {
+      disk.onMember = ({ id, lease }) => {
+        this.watch.sent(id, lease)
+        if (this.#random.chance(0.3)) options.provoke()
+      }
+    }
     const owned = ['e1', 'e2'].map((name) => ({
       name,
       slots: [
@@ -82,8 +93,11 @@ export class ErasureScenario implements StripeTargets {
         new Slot(plainBucket, `${name}-c`),
       ],
     }))
+    owned.push({ name: writer, slots: [new Slot(codedBucket, `${writer}-a`), new Slot(codedBucket, `${writer}-b`)] })
     this.#slots = owned.flatMap(({ slots }) => slots)
-    this.clients = owned.map(({ name, slots }) => new ClientHost(context, name, (env) => this.#client(env, slots)))
+    this.clients = owned.map(
+      ({ name, slots }) => new ClientHost(context, name, (env) => this.#client(env, slots, name === writer)),
+    )
   }
 
   get parityCount(): number {
@@ -95,26 +109,38 @@ export class ErasureScenario implements StripeTargets {
     return peek && new Truth(this.#disks, peek)
   }
 
-  #client(env: Env, slots: readonly Slot[]): StripeClient {
+  #client(env: Env, slots: readonly Slot[], isWriter = false): StripeClient {
     const random = this.#random.fork('client')
     let decodes = 0
-    const addProducts: typeof plainKernel.addProducts = (...args) => {
+    // The kernel of one process in five sometimes computes wrong parity, which must never be committed.
+    const isFaulty = random.chance(0.2)
+    const addProducts: typeof plainKernel.addProducts = (target, ...rest) => {
       decodes++
-      plainKernel.addProducts(...args)
+      plainKernel.addProducts(target, ...rest)
+      if (isFaulty && client.isPutting && random.chance(0.05)) target[0] = (target[0] as number) ^ 1
     }
-    return new StripeClient({
-      env: { ...env, erasureKernel: { addProducts } },
+    const error: Env['log']['error'] = (event, fields) =>
+      env.log[isFaulty && event === 'parity of a new stripe is wrong' ? 'warn' : 'error'](event, fields)
+    const options = {
+      env: { ...env, erasureKernel: { addProducts }, log: { ...env.log, error } },
       meta: this.#options.meta,
       random,
       copies,
       values: this.#values,
-      // Chunks of one and a half blocks.
-      chunkBytes: random.chance(0.5) ? 96 * 1024 : undefined,
+      // Chunks of one block, of one and a half, and of the default size, which are cut into members.
+      chunkBytes: random.pick([undefined, 96 * 1024, limits.chunkBytesDefault]),
       scheme: this.#options.plan.scheme,
       slots,
+      isWriter,
       decodes: () => decodes,
       onDegradedRead: () => this.watch.counts.degradedReads++,
+    }
+    const client = new StripeClient(options, {
+      stripeBytesMin,
+      pauseMaxMs: 300,
+      ...(random.chance(0.4) && { inlineChunksMax: 2 }),
     })
+    return client
   }
 
   /** A client that is exempt from crashes and partitions. */
@@ -151,7 +177,7 @@ export class ErasureScenario implements StripeTargets {
       const { nodes } = await admin.sdk.admin.status()
       return nodes.length < this.#options.storages.length ? 'a storage node has yet to register' : undefined
     })
-    const coded = this.#slots.filter(({ bucket }) => bucket === codedBucket)
+    const coded = this.#slots.filter(({ bucket, key }) => bucket === codedBucket && !key.startsWith(writer))
     await Promise.all(
       coded.map((slot) => this.#until('put', async () => ((await admin.put(slot)) ? undefined : admin.trouble))),
     )
@@ -159,12 +185,21 @@ export class ErasureScenario implements StripeTargets {
     await admin.sdk.close()
     this.#probe = undefined
     await this.#until('set the policy', () => this.#setPolicy(this.#options.plan.scheme))
+    await this.#writeStripes()
     if (this.#random.chance(0.3)) return
     await this.#until('convert in a quiet cluster', async () => {
       const objects = this.watch.counts.conversions > 0 ? [] : await this.#liveObjects()
       const truth = this.#truth()
       return truth === undefined ? 'no node has applied the newest entry' : this.#conversionProblem(truth, objects)
     })
+  }
+
+  /** Under faults, the cluster seldom has a disk for every member. */
+  async #writeStripes(): Promise<void> {
+    const client = this.#client(this.#bystander(), [], true)
+    for (const slot of this.#slots.filter(({ key }) => key.startsWith(writer)))
+      await this.#until('put', async () => ((await client.put(slot)) ? undefined : client.trouble))
+    await client.sdk.close()
   }
 
   /** Turns the policy off, or on again, sometimes with a narrower scheme. One change runs at a time. */
@@ -258,10 +293,13 @@ export class ErasureScenario implements StripeTargets {
     const { tolerance } = this.watch
     for (const { disk } of this.#disks) disk.noteHealed()
     const live = new Set(objects.flatMap(({ chunks }) => chunks))
+    const isInPart = (id: ChunkId): boolean => this.#hasOpenUploads && Boolean(truth.chunk(id)?.references)
     checkTotals(truth, codedBucket, tolerance.stripeIds)
     return (
       (endsCoded ? this.#conversionProblem(truth, objects) : undefined) ??
-      firstProblem([...new Set([...live, ...tolerance.memberIds])], (id) => leakProblem(truth, id, live.has(id))) ??
+      firstProblem([...new Set([...live, ...tolerance.memberIds])], (id) =>
+        leakProblem(truth, id, live.has(id) || isInPart(id)),
+      ) ??
       firstProblem(tolerance.stripeIds, (id) => {
         const stripe = truth.stripe(id)
         return stripe && (endsCoded ? stripeProblem(truth, id, stripe) : `stripe ${id} outlives the policy`)
@@ -287,8 +325,15 @@ export class ErasureScenario implements StripeTargets {
     return objects
   }
 
+  async #abortUploads(): Promise<undefined> {
+    const { uploads } = this.#admin.sdk
+    for (const upload of (await uploads.list(codedBucket)).entries) await uploads.abort(upload)
+    this.#hasOpenUploads = false
+  }
+
   /** The last checks. They end with storage nodes stopped. */
   async verify(): Promise<void> {
+    await this.#until('abort the open uploads', () => this.#abortUploads())
     const objects = await this.#awaitRest()
     const truth = this.#truth()
     const survived = this.#options.plan.disksPerNode === undefined ? this.parityCount : 1

@@ -10,6 +10,13 @@ import type { Context } from './types.ts'
 const limits = { timeoutMs: 90_000 }
 const readersAtOnce = 8
 
+/** A stream has no known size. */
+export const putWays = ['at once', 'as a stream', 'in parts'] as const
+
+async function* streamOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  yield bytes
+}
+
 /** The content type has the seed of the content and of the metadata, so a listing tells the versions apart too. */
 function stampOf({ contentType, size }: { readonly contentType: string; readonly size: number }): string {
   return `${contentType} of ${size} bytes`
@@ -31,11 +38,23 @@ export class ModelledBucket {
     await this.#context.cluster.store.buckets.create(this.name)
   }
 
-  put(key: string, seed: number, size: number): Promise<void> {
+  put(key: string, seed: number, size: number, way: (typeof putWays)[number] = 'at once'): Promise<void> {
     const options = { ...limits, contentType: `ageing/${seed}`, metadata: { filler: this.#fillerOf(seed) } }
-    return this.#change('put', key, [stampOf({ ...options, size })], (store) =>
-      store.put(this.name, key, contentOf(seed, size), options),
-    )
+    return this.#change('put', key, [stampOf({ ...options, size })], async (store) => {
+      const bytes = contentOf(seed, size)
+      if (way !== 'in parts')
+        return await store.put(this.name, key, way === 'at once' ? bytes : streamOf(bytes), options)
+      const upload = await store.uploads.create(this.name, key, options)
+      try {
+        const halves = [bytes.subarray(0, size >> 1), bytes.subarray(size >> 1)]
+        const parts = await Promise.all(halves.map((half, i) => store.uploads.putPart(upload, i + 1, half, limits)))
+        return await store.uploads.complete(upload, parts, { ...limits, partBytesMin: 0 })
+      } catch (error) {
+        // Its parts would take the space of the other features.
+        await store.uploads.abort(upload, limits).catch(() => undefined)
+        throw error
+      }
+    })
   }
 
   delete(key: string): Promise<void> {

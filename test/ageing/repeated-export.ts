@@ -3,7 +3,13 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { backupFolderName } from '../../src/server/backups/names.ts'
-import { type ExportNames, type ExportRun, type ExportSource, withDamagedMiddle } from '../../src/sim/claims/testbed.ts'
+import {
+  type ExportNames,
+  type ExportRun,
+  type ExportSource,
+  machinesIn,
+  withDamagedMiddle,
+} from '../../src/sim/claims/testbed.ts'
 import { contentTypeOf } from '../../src/sim/undo/past.ts'
 import { runCli } from '../support/processes.ts'
 import { untilJournaled } from '../support/server/journal.ts'
@@ -44,12 +50,11 @@ export class RepeatedExport {
     for (const disk of this.#cluster.disks) this.#earlier.set(disk, backupsOf(disk))
   }
 
-  /** Every source but `all disks` has only the disks of `machine`. */
   async run({ bucket, volume }: ExportNames, source: ExportSource, machine: TestMachine): Promise<ExportRun> {
     const [cluster, into] = [this.#cluster, join(this.#root, 'files')]
-    const disks = (source === 'all disks' ? cluster.disks : cluster.disksOf(machine)).map((disk, at) =>
-      this.#viewOf(disk, source, join(this.#root, `disk-${at}`)),
-    )
+    const disks = machinesIn(source, cluster.machines, machine)
+      .flatMap((one) => cluster.disksOf(one))
+      .map((disk, at) => this.#viewOf(disk, source, join(this.#root, `disk-${at}`)))
     const key = ['--master-key-file', join(machine.dir, 'security/master.key')]
     const { code, stderr } = await runCli([
       'export',
@@ -73,7 +78,7 @@ export class RepeatedExport {
 
   /** A directory with links to the disk's data, and with other backups and journals. */
   #viewOf(disk: string, source: ExportSource, view: string): string {
-    if (source === 'all disks' || source === 'one machine') return disk
+    if (source !== 'an old journal' && source !== 'a damaged journal') return disk
     rmSync(view, { recursive: true, force: true })
     mkdirSync(join(view, backupFolderName), { recursive: true })
     for (const name of readdirSync(disk)) if (name !== backupFolderName) symlinkSync(join(disk, name), join(view, name))

@@ -81,6 +81,15 @@ describe('sim: claims', function () {
     })
   }
 
+  for (const loss of ['lost disks', 'lost machines', 'wrong overwrites', 'bare disks']) {
+    it(`keeps an object that its writer has just encoded through ${loss}`, async () => {
+      const steps = await run(loss, { isCoded: true })
+      expect(steps).to.match(new RegExp(`1 losses right after a coded write, 1 tests of ${loss}$`))
+      if (loss === 'lost disks') expect(steps).to.match(/dies, \S+ dies, disk replace/)
+      if (loss === 'bare disks') expect(steps).to.include('export from all but one machine')
+    })
+  }
+
   it('brings back a volume that was removed in use, while a dead disk waits for room', async () => {
     expect(await run('removed volumes', { roomMiB: 14 }, 'disk')).to.match(/; 1 tests of removed volumes$/)
   })

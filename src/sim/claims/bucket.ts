@@ -1,15 +1,20 @@
 /** The judge's own bucket, and a model of what it held at each time. Calls must not overlap. */
 
+import { stripeCuts } from '../../core/object/stripe-cuts.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { type Facts, Model } from '../archive/model.ts'
 import { contentsOf, contentTypeOf, outageCodes } from '../undo/past.ts'
 import type { Seeded } from '../world/seed.ts'
 import type { Testbed } from './testbed.ts'
+import { hasWrittenStripe } from './written.ts'
 
 export const folders: readonly string[] = ['a/', 'b/', 'c/', 'd/', 'e/']
 /** Enough for a `MASS_DELETE` of the whole bucket. */
 const keys = folders.flatMap((folder) => Array.from({ length: 13 }, (_, at) => `${folder}${at}`))
+/** Under an erasure coding policy, these are large enough for their writer to encode them. */
+const largeKeys = folders.map((folder) => `${folder}0`)
+const largeBytes = stripeCuts.objectBytesMin + 100_000
 
 /** A full or failing cluster may refuse a change. */
 function unlessRefused(error: unknown): void {
@@ -18,34 +23,54 @@ function unlessRefused(error: unknown): void {
 
 export class JudgedBucket {
   readonly name: string
-  /** No object is larger. */
-  readonly objectBytes: number
+  /** It has the policy 4+2, without a delay. */
+  readonly isCoded: boolean
+  readonly #objectBytes: number
   readonly #testbed: Testbed
   readonly #random: Seeded
   readonly #model: Model
   /** Random bytes are slow to make, so the objects differ only in their length and their first bytes. */
   readonly #filler: Uint8Array
 
-  constructor(testbed: Testbed, random: Seeded, name: string, objectBytes: number) {
+  constructor(testbed: Testbed, random: Seeded, name: string, objectBytes: number, isCoded = false) {
     this.name = name
-    this.objectBytes = objectBytes
+    this.isCoded = isCoded
+    this.#objectBytes = objectBytes
     this.#testbed = testbed
     this.#random = random
     this.#model = new Model(() => testbed.nowMs())
-    this.#filler = random.bytes(objectBytes)
+    this.#filler = random.bytes(isCoded ? largeBytes : objectBytes)
   }
 
   async create(): Promise<void> {
     for (const name of [this.name, `${this.name}-other`]) await this.#testbed.store.buckets.create(name)
+    if (this.isCoded) await this.#testbed.store.erasure.set(this.name, '4+2', { afterMs: 0 })
     for (const key of keys) await this.put(key)
+  }
+
+  #isLarge(key: string): boolean {
+    return this.isCoded && largeKeys.includes(key)
+  }
+
+  /** The objects of these keys have no more bytes together. */
+  bytesAtMost(some: readonly string[]): number {
+    return some.reduce((sum, key) => sum + (this.#isLarge(key) ? largeBytes : this.#objectBytes), 0)
+  }
+
+  /** Puts a large object. True if its writer has encoded it. */
+  async putLarge(): Promise<boolean> {
+    const key = this.#random.pick(largeKeys)
+    await this.put(key)
+    return await this.#testbed.store.stat(this.name, key).then(hasWrittenStripe, (error: unknown) => {
+      if (!isStoreError(error) || error.code !== 'NOT_FOUND') unlessRefused(error)
+      return false
+    })
   }
 
   async put(key: string): Promise<void> {
     const random = this.#random
-    const bytes = this.#filler.slice(
-      0,
-      random.chance(0.1) ? 100 : Math.floor(random.between(0.5, 1) * this.objectBytes),
-    )
+    const length = random.chance(0.1) ? 100 : Math.floor(random.between(0.5, 1) * this.#objectBytes)
+    const bytes = this.#filler.slice(0, this.#isLarge(key) ? largeBytes - random.below(100_000) : length)
     bytes.set(random.bytes(8))
     const contentType = contentTypeOf(bytes)
     const put = (): Promise<unknown> => this.#testbed.store.put(this.name, key, bytes, { contentType })
@@ -65,7 +90,8 @@ export class JudgedBucket {
   async writeElsewhere(count: number): Promise<void> {
     const [{ store }, other] = [this.#testbed, `${this.name}-other`]
     const targets = keys.slice(0, count).map((key) => ({ key }))
-    for (const { key } of targets) await store.put(other, key, this.#filler).catch(unlessRefused)
+    const bytes = this.#filler.subarray(0, this.#objectBytes)
+    for (const { key } of targets) await store.put(other, key, bytes).catch(unlessRefused)
     await store.remove(other, targets).catch(unlessRefused)
   }
 

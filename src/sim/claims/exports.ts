@@ -7,7 +7,7 @@ import type { RecoveryContext } from '../recovery/context.ts'
 import type { SimServer } from '../recovery/server.ts'
 import { contentTypeOf } from '../undo/past.ts'
 import { SimDirectory } from '../world/directories.ts'
-import { type ExportNames, type ExportRun, type ExportSource, withDamagedMiddle } from './testbed.ts'
+import { type ExportNames, type ExportRun, type ExportSource, machinesIn, withDamagedMiddle } from './testbed.ts'
 
 function damageJournal({ backups }: SimDirectory): void {
   for (const name of backups.names)
@@ -34,10 +34,9 @@ export class SimExports {
     }
   }
 
-  /** Every source but `all disks` has only the disks of `machine`. */
   async run({ bucket, volume }: ExportNames, source: ExportSource, machine: SimServer): Promise<ExportRun> {
     const context = this.#context
-    const working = (source === 'all disks' ? this.#servers : [machine]).flatMap(({ disks }) =>
+    const working = machinesIn(source, this.#servers, machine).flatMap(({ disks }) =>
       disks.filter((disk) => !disk.isDead),
     )
     const disks = working.map(({ directory }) => directory.copy())

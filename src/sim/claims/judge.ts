@@ -14,6 +14,8 @@ import { JudgedVolume } from './volume.ts'
 interface JudgeOptions {
   readonly bucket: string
   readonly objectBytes: number
+  /** The bucket gets an erasure coding policy, and a new large object before each loss. */
+  readonly isCoded: boolean
   readonly random: Seeded
   readonly count: (event: string) => void
 }
@@ -29,7 +31,13 @@ export class Judge {
   constructor(testbed: Testbed, options: JudgeOptions) {
     this.#testbed = testbed
     this.#options = options
-    this.bucket = new JudgedBucket(testbed, options.random.fork('bucket'), options.bucket, options.objectBytes)
+    this.bucket = new JudgedBucket(
+      testbed,
+      options.random.fork('bucket'),
+      options.bucket,
+      options.objectBytes,
+      options.isCoded,
+    )
     this.volume = new JudgedVolume(testbed)
     this.claims = claims.filter(({ needs }) => testbed[needs] !== undefined)
   }
@@ -37,6 +45,7 @@ export class Judge {
   /** The cluster must have noticed every earlier fault, or `status` could not know of it. */
   async test(claim: Claim): Promise<void> {
     const [testbed, bucket, { random, count }] = [this.#testbed, this.bucket, this.#options]
+    if (bucket.isCoded && (await bucket.putLarge())) count('losses right after a coded write')
     const status = await testbed.store.admin.status()
     const promise = claim.promise(status, testbed.nowMs())
     if (promise === undefined && claim.isHarmless !== true) return count('losses that status did not call protected')

@@ -73,11 +73,15 @@ export async function keepOnlyDisks(trial: Trial): Promise<void> {
   await volume.crash()
   await testbed.sleep(journalLagMs)
   const names = { bucket: bucket.name, volume: volume.name }
+  // Replicas are whole on each machine, but stripes must then be decoded.
+  const decodes = bucket.isCoded && (trial.status.tolerance?.machines ?? 0) > 0
   for (const source of exportSources) {
+    if (source === 'all but one machine' && !decodes) continue
     const { failure, files = {}, image } = (await testbed.exportDisks?.(names, source)) ?? {}
     const difference = async (): Promise<string | undefined> => bucket.compare(files) ?? volume.compare(image)
     // Under writers, the disks have chunks that no journal names yet.
-    const promise = source === 'all disks' && !testbed.hasOtherWriters ? trial.promise : undefined
+    const isEnough = source === 'all disks' || source === 'all but one machine'
+    const promise = isEnough && !testbed.hasOtherWriters ? trial.promise : undefined
     await trial.judge({ command: `the export from ${source}`, failure, difference }, promise)
   }
   await volume.read()

@@ -86,7 +86,7 @@ function hasRoomFor({ bucket, status }: Trial, keys: readonly string[]): boolean
   const disks = nodes.flatMap((node) => node.disks).filter(({ state }) => state === 'ok')
   // A disk without room for the largest chunk counts as full.
   const roomBytes = Math.min(...disks.map(({ freeForNewBytes }) => freeForNewBytes)) - limits.chunkBytesMax
-  return status.chunks.degraded === 0 && keys.length * bucket.objectBytes <= roomBytes
+  return status.chunks.degraded === 0 && bucket.bytesAtMost(keys) <= roomBytes
 }
 
 export function wrongOverwrite(trial: Trial): Promise<void> {

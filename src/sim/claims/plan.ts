@@ -24,6 +24,8 @@ export interface ClaimsPlan {
   readonly roomMiB: number
   readonly backupMs: number
   readonly rounds: readonly Round[]
+  /** The judge's bucket has the policy 4+2, and 5 MiB more. */
+  readonly isCoded?: boolean
 }
 
 const roundCount = 4

@@ -62,7 +62,9 @@ export class ClaimsScenario extends SimRun implements RecoveryContext {
     this.#testbed = new Servers(this, this.#servers)
     this.#testbed.withRestoredSite = (use) => this.#withRestoredSite(use)
     const count = (event: string): void => void (this.#counts[event] = (this.#counts[event] ?? 0) + 1)
-    this.#judge = new Judge(this.#testbed, { bucket, objectBytes, random: this.random.fork('judge'), count })
+    const { isCoded = false } = plan
+    if (isCoded) this.#steps.push('4+2')
+    this.#judge = new Judge(this.#testbed, { bucket, objectBytes, isCoded, random: this.random.fork('judge'), count })
   }
 
   sleep(delayMs: number): Promise<void> {

@@ -7,8 +7,20 @@ import type { Facts } from '../archive/model.ts'
 export type Repair = () => Promise<void>
 
 /** Worst first, as an operator tries them who finds further disks. */
-export const exportSources = ['an old journal', 'a damaged journal', 'one machine', 'all disks'] as const
+export const exportSources = [
+  'an old journal',
+  'a damaged journal',
+  'one machine',
+  'all but one machine',
+  'all disks',
+] as const
 export type ExportSource = (typeof exportSources)[number]
+
+/** The machines whose disks a source has. `chosen` is the one that is left or, for `all but one machine`, lost. */
+export function machinesIn<T>(source: ExportSource, all: readonly T[], chosen: T): readonly T[] {
+  if (source === 'all disks') return all
+  return source === 'all but one machine' ? all.filter((one) => one !== chosen) : [chosen]
+}
 
 /** A copy of a journal file for `a damaged journal`. */
 export function withDamagedMiddle(bytes: Uint8Array): Uint8Array {

@@ -11,7 +11,7 @@ import { Seeded } from '../../../src/sim/world/seed.ts'
 import { RepeatedExport } from '../repeated-export.ts'
 import type { Context, Feature } from '../types.ts'
 
-/** A lost machine must be repaired, and the exports load all metadata four times. Each gets one turn in this many. */
+/** A lost machine must be repaired, and the exports load all metadata several times. Each gets one turn in this many. */
 const costlyEvery = 12
 const outageExits: readonly number[] = [errorTable.UNAVAILABLE.exit, errorTable.NO_QUORUM.exit, errorTable.TIMEOUT.exit]
 
@@ -52,6 +52,7 @@ export function claims({ cluster, tally, random }: Context): Feature {
   const judge = new Judge(testbed, {
     bucket: 'claims',
     objectBytes: 8000,
+    isCoded: cluster.shape.stripes,
     random: dice,
     count: (one) => tally.count(one),
   })

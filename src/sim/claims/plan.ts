@@ -40,11 +40,12 @@ export function drawClaimsPlan(seed: number): ClaimsPlan {
     // Consecutive seeds begin with each claim, because only the first loss is sure to meet a cluster without gaps.
     claim: at === 0 ? (claims[seed % claims.length] as Claim) : dice.pick(claims),
   })
-  return {
+  const plan = {
     disks: dice.pick([threeMachines, threeMachines, threeMachines, [1, 1, 1], [3]]),
     percent: dice.pick([65, 72, 90]),
     roomMiB: dice.pick([10, 14, 20, 28, 28, 1000]),
     backupMs: dice.pick([30_000, 3_600_000, 3_600_000]),
     rounds: Array.from({ length: roundCount }, round),
   }
+  return { ...plan, isCoded: plan.disks === threeMachines && plan.roomMiB >= 28 && dice.chance(0.6) }
 }

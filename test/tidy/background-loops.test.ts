@@ -15,7 +15,7 @@ const exempt: Readonly<Record<string, string>> = {
     meta/control/nodes/registrations.ts meta/raft/members.ts replication/admin/ sdk/admin/ sdk/body/ sdk/changes.ts
     sdk/machines/ sdk/master-key/ sdk/meta/session.ts sdk/read/chunk-read.ts sdk/volumes/attach.ts
     sdk/volumes/engine/shortage.ts sdk/volumes/engine/writes.ts sdk/volumes/open-volume.ts sdk/volumes/outages.ts
-    sdk/volumes/sessions/silence.ts main/nbd/devices/
+    sdk/volumes/sessions/silence.ts sdk/volumes/snapshots/removal.ts main/nbd/devices/
     sdk/wan/ sdk/write/ storage/combine/ storage/copy/ storage/engine/space/write-budget.ts
     storage/heartbeat/orders.ts storage/rpc/
     sdk/endpoint/ sdk/fsck/ sdk/rewind/ sdk/rescue/ sdk/releases/ meta/control/disks/node-disks.ts meta/control/members/first-attach.ts

@@ -1,7 +1,7 @@
 /**
  * The headline benchmark, with `holdfast server` and MinIO in the same layout: one process, or three machines with TLS.
  *
- * Usage: npm run bench -- like-for-like [--layout one,three] [--part rest,light,full,idle,links,ranges,coded,encrypted,keys]
+ * Usage: npm run bench -- like-for-like [--layout one,three] [--part rest,light,full,...]
  *   [--before CHECKOUT] [--before-node NODE] [--rounds 3] [--seconds 3] [--warm 20] [--rest 60] [--idle 300] [--mbit 100,free]
  * bench/README.md describes the method.
  */
@@ -57,7 +57,7 @@ if (values.before !== undefined) {
   }
   builds['before'] = { bin: join(checkoutOf('--before', values.before), 'bin/holdfast'), node }
 }
-const missing = unmet(['minio', 'openssl', { 'root and iproute2, to make namespaces': hasNamespaces() }])
+const missing = unmet(['minio', 'openssl', ...(plan.parts.has('coded-file') ? ['aws'] : []), { 'root and iproute2, to make namespaces': hasNamespaces() }])
 if (missing.length > 0) throw new StoreError('USAGE', `the benchmark needs ${missing.join(', ')}`)
 const names = [...Object.keys(builds), 'minio']
 

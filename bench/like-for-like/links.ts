@@ -3,9 +3,10 @@
 import { readFileSync } from 'node:fs'
 import { median, nowMs, pause, say } from '../lib/figures.ts'
 import type { S3Store } from '../peers/s3-store.ts'
-import { Client } from '../s3/client.ts'
+import { bucketPath, Client, newObject } from '../s3/client.ts'
 import { bytesSentBy, limitLink } from './hosts.ts'
 import type { Plan, Row } from './measure.ts'
+import type { ComparedStore } from './stores.ts'
 
 const objectBytes = 8 << 20
 const inFlight = 10
@@ -20,11 +21,12 @@ export function counters({ endpoints, pids }: S3Store): number[] {
 }
 
 /** One value for each of `figures`. */
-async function round(store: S3Store, name: string, mbit: number, { seconds }: Plan): Promise<number[]> {
+async function round(store: S3Store, bucket: string, name: string, mbit: number, { seconds }: Plan): Promise<number[]> {
   const client = new Client({ ...store, endpoints: store.endpoints.slice(0, 1) })
   const count = Math.max(inFlight, Math.round((seconds * Math.min(mbit || 200, 200)) / 12))
   const [before, startMs] = [counters(store), nowMs()]
-  const objects = await client.fill(name, count, objectBytes, inFlight)
+  const objects = Array.from({ length: count }, (_, at) => newObject(name, at, objectBytes, bucket))
+  await client.putAll(objects, inFlight)
   const tookMs = nowMs() - startMs
   // The leader waits 10 s for a replica before it orders a repair.
   await pause(4000 * seconds)
@@ -34,7 +36,17 @@ async function round(store: S3Store, name: string, mbit: number, { seconds }: Pl
   return [bytes / 1000 / tookMs, ...counted]
 }
 
-export async function onLimitedLinks(stores: readonly S3Store[], plan: Plan): Promise<Row[]> {
+/** Holdfast's bucket has the policy 4+2, and MinIO keeps its default. */
+export async function codedOnLimitedLinks(stores: readonly ComparedStore[], plan: Plan): Promise<Row[]> {
+  const bucket = 'coded-links'
+  for (const store of stores) {
+    await new Client(store).call('PUT', `/${bucket}`)
+    await store.code?.(bucket)
+  }
+  return (await onLimitedLinks(stores, plan, `/${bucket}`)).map((row) => ({ ...row, name: `4+2: ${row.name}` }))
+}
+
+export async function onLimitedLinks(stores: readonly S3Store[], plan: Plan, bucket = bucketPath): Promise<Row[]> {
   const endpoints = stores.flatMap((store) => store.endpoints)
   const rows: Row[] = []
   // One process has no link between machines.
@@ -44,7 +56,7 @@ export async function onLimitedLinks(stores: readonly S3Store[], plan: Plan): Pr
     const turns = stores.map((store) => ({ store, rounds: [] as number[][] }))
     for (let at = 0; at < plan.rounds; at++) {
       for (const { store, rounds } of at % 2 === 0 ? turns : turns.toReversed())
-        rounds.push(await round(store, `link-${mbit}-${at}`, mbit, plan))
+        rounds.push(await round(store, bucket, `link-${mbit}-${at}`, mbit, plan))
       say(
         `${link}: ${turns
           .map(({ rounds }) =>

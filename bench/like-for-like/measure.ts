@@ -5,13 +5,14 @@ import { mebibytesOf } from '../lib/usage.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { type Cell, type CellFigures, CellRunner } from '../s3/cells.ts'
 import { codedIngest } from './coded.ts'
+import { codedFile } from './coded-file.ts'
 import { ofEncrypted, ofManyKeys } from './everyday.ts'
 import { lightLoad, requestsPerSecond } from './light-load.ts'
-import { onLimitedLinks } from './links.ts'
+import { codedOnLimitedLinks, onLimitedLinks } from './links.ts'
 import { ofRanges } from './ranges.ts'
 import { cpuOfStore } from './stores.ts'
 
-export const parts = ['rest', 'light', 'full', 'idle', 'links', 'ranges', 'coded', 'encrypted', 'keys'] as const
+export const parts = ['rest', 'light', 'full', 'idle', 'links', 'ranges', 'coded', 'coded-file', 'coded-links', 'encrypted', 'keys'] as const
 
 export interface Plan {
   readonly parts: ReadonlySet<(typeof parts)[number]>
@@ -122,6 +123,8 @@ const measurements = {
   links: onLimitedLinks,
   ranges: ofRanges,
   coded: codedIngest,
+  'coded-file': codedFile,
+  'coded-links': codedOnLimitedLinks,
   encrypted: ofEncrypted,
   keys: ofManyKeys,
 }

@@ -20,8 +20,8 @@ export interface StoredObject {
 /** The keys below one prefix sort by `number`. */
 export const keyOf = (prefix: string, number: number): string => `${prefix}/${String(number).padStart(9, '0')}`
 
-export function newObject(prefix: string, number: number, bytes: number): StoredObject {
-  return { path: `${bucketPath}/${keyOf(prefix, number)}`, payload: newPayload(bytes) }
+export function newObject(prefix: string, number: number, bytes: number, bucket: string = bucketPath): StoredObject {
+  return { path: `${bucket}/${keyOf(prefix, number)}`, payload: newPayload(bytes) }
 }
 
 /** The texts of all elements `name`. */

@@ -207,7 +207,8 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
   })
 
   it('gives no new socket to a guest that was cut off, and detaches after an outage in which it has ended', async () => {
-    await other.run('virsh create guest.xml')
+    // A running guest would power off at its first error.
+    await other.run('virsh create --paused guest.xml')
     await other.attempt('holdfast volume detach vm1 --force')
     await expectRefused(other, 'holdfast volume attach vm1 --socket-for root', 'would connect again')
     await other.run('virsh destroy guest; virsh create guest.xml')

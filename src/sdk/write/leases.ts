@@ -30,7 +30,9 @@ const aheadIds = 16_384
 const ageMaxMs = 10 * 60_000
 /** The same while a disk is short of space. */
 const shortAgeMaxMs = 2000
-/** An upload has at most two pages that are not staged. */
+/** A page's chunks, and as many again for their parity. */
+const pageIdsMax = 2 * limits.pageChunksMax
+/** An upload has at most two pages that are not staged. If those have parity, their first chunks go with the lease. */
 const unstagedMax = 2 * limits.pageChunksMax
 
 interface LeaseState {
@@ -60,6 +62,8 @@ export interface LeaseUse {
   stagedUpload?: string
   /** The next chunk id. */
   take(): number
+  /** Ids for parity, which no upload has reserved. Undefined if the lease has too few of those. */
+  takeSpare(count: number): number[] | undefined
   /** Call between two manifest pages: the next page may come from another lease. */
   turnPage(signal: AbortSignal): Promise<void>
   /** `failed`: uncommitted chunks may have been written. */
@@ -95,7 +99,7 @@ export class Leases {
       reserved = 0
     }
     // Plain fields, because a literal with getters is slow to create.
-    const use = {
+    const use: { -readonly [Field in keyof LeaseUse]-?: LeaseUse[Field] } = {
       lease: held.id,
       stagedUpload: '',
       capabilities: held.capabilities,
@@ -119,12 +123,18 @@ export class Leases {
         if (taken.push(held.next) > unstagedMax) taken.shift()
         return held.next++
       },
+      takeSpare: (count: number): number[] | undefined => {
+        if (!this.#lasts(held, count)) return undefined
+        held.reserved += count
+        reserved += count
+        return Array.from({ length: count }, () => use.take())
+      },
       turnPage: async (pageSignal: AbortSignal) => {
         giveBack()
         // Keep the current lease while it lasts. Before cluster version 2 an upload cannot change leases.
-        if (this.#lasts(held, limits.pageChunksMax)) held.reserved += limits.pageChunksMax
+        if (this.#lasts(held, pageIdsMax)) held.reserved += limits.pageChunksMax
         else {
-          held = await this.#acquire(limits.pageChunksMax, pageSignal)
+          held = await this.#acquire(limits.pageChunksMax, pageSignal, pageIdsMax)
           all.push(held)
           use.lease = held.id
           use.capabilities = held.capabilities
@@ -173,10 +183,10 @@ export class Leases {
   /**
    * Registers the caller as a user at once. Otherwise the next lease could arrive first and release this one as unused.
    */
-  async #acquire(ids: number, signal: AbortSignal): Promise<LeaseState> {
+  async #acquire(ids: number, signal: AbortSignal, leastLeft = ids): Promise<LeaseState> {
     for (;;) {
       for (const held of this.#held) {
-        if (held.retired || !this.#lasts(held, ids)) continue
+        if (held.retired || !this.#lasts(held, leastLeft)) continue
         if (this.#isNearItsEnd(held)) this.#fetch().catch(() => undefined) // asked again when it is needed
         held.reserved += ids
         held.users++

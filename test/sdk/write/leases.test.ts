@@ -63,6 +63,23 @@ describe('writer leases of a client', () => {
     expect(taken).to.be.lessThan(65_536 - 10_000)
   })
 
+  it('have the ids for the parity of each page of a long upload', async () => {
+    const use = await leases.open(signal)
+    for (let page = 0; page < 200; page++) {
+      for (let i = 0; i < limits.pageChunksMax; i += 4) {
+        expect(use.takeSpare(2)).to.have.length(2)
+        for (let member = 0; member < 4; member++) use.take()
+      }
+      await use.turnPage(signal)
+    }
+    expect(granted).to.equal(3)
+  })
+
+  it('give no id for parity that another upload has reserved', async () => {
+    const uses = await Promise.all(Array.from({ length: 65_536 / limits.pageChunksMax }, () => leases.open(signal)))
+    expect(uses[0]?.takeSpare(2)).to.equal(undefined)
+  })
+
   it('are kept by an upload that began under them', async () => {
     const long = await leases.open(signal)
     for (let seconds = 0; seconds < 700; seconds += 10) {

@@ -44,8 +44,8 @@ export class StripeWriter {
     try {
       const kind = { k, m, copies }
       const targets = (await this.#deps.placements.stripes.take(kind, signal))?.slice(0, width + m)
-      if (targets === undefined) return undefined
-      const parityIds = Array.from({ length: m }, () => lease.take())
+      const parityIds = targets && lease.takeSpare(m)
+      if (targets === undefined || parityIds === undefined) return undefined
       const plan = { kind, targets, memberBytes, parityIds, suspects: this.#suspects, signal, replicate }
       return (this.current = new StripeWrite(this.#deps, plan))
     } finally {

@@ -57,7 +57,12 @@ if (values.before !== undefined) {
   }
   builds['before'] = { bin: join(checkoutOf('--before', values.before), 'bin/holdfast'), node }
 }
-const missing = unmet(['minio', 'openssl', ...(plan.parts.has('coded-file') ? ['aws'] : []), { 'root and iproute2, to make namespaces': hasNamespaces() }])
+const missing = unmet([
+  'minio',
+  'openssl',
+  ...(plan.parts.has('coded-file') ? ['aws'] : []),
+  { 'root and iproute2, to make namespaces': hasNamespaces() },
+])
 if (missing.length > 0) throw new StoreError('USAGE', `the benchmark needs ${missing.join(', ')}`)
 const names = [...Object.keys(builds), 'minio']
 

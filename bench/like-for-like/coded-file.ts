@@ -34,7 +34,11 @@ function copy(store: ComparedStore, folder: string, target: string, isCoded: boo
 }
 
 /** In ascending order. */
-function latenciesDuring(store: ComparedStore, { path, payload }: StoredObject, work: Promise<unknown>): Promise<number[]> {
+function latenciesDuring(
+  store: ComparedStore,
+  { path, payload }: StoredObject,
+  work: Promise<unknown>,
+): Promise<number[]> {
   const state = { isOver: false }
   const end = (): void => void (state.isOver = true)
   work.then(end, end)
@@ -78,7 +82,8 @@ export async function codedFile(stores: readonly ComparedStore[], { rounds, seco
     for (const store of stores) turns.push(await prepare(store, folder, seconds * pieceBytes))
     for (let at = 0; at < rounds; at++) {
       for (const kind of kinds) {
-        for (const { round, results } of at % 2 === 0 ? turns : turns.toReversed()) results[kind].push(await round(kind, `${at}`))
+        for (const { round, results } of at % 2 === 0 ? turns : turns.toReversed())
+          results[kind].push(await round(kind, `${at}`))
         say(`file, ${kind}: ${turns.map(({ results }) => results[kind].at(-1)?.[0]?.toFixed(0)).join(', ')} MB/s`)
       }
     }

@@ -12,7 +12,19 @@ import { codedOnLimitedLinks, onLimitedLinks } from './links.ts'
 import { ofRanges } from './ranges.ts'
 import { cpuOfStore } from './stores.ts'
 
-export const parts = ['rest', 'light', 'full', 'idle', 'links', 'ranges', 'coded', 'coded-file', 'coded-links', 'encrypted', 'keys'] as const
+export const parts = [
+  'rest',
+  'light',
+  'full',
+  'idle',
+  'links',
+  'ranges',
+  'coded',
+  'coded-file',
+  'coded-links',
+  'encrypted',
+  'keys',
+] as const
 
 export interface Plan {
   readonly parts: ReadonlySet<(typeof parts)[number]>

@@ -33,21 +33,28 @@ export interface Stored {
   /** Resolves when no straggler is in flight. */
   readonly settled: () => Promise<unknown>
   /** Creates the missing replicas where possible, and resolves to their number. */
-  readonly replace: (signal: AbortSignal, refused: StoreError) => Promise<number>
+  readonly replace: (signal: AbortSignal) => Promise<number>
+  /** Gives replicas to the data of the stripes that `refused` may mean, and resolves to the number of its chunks. */
+  readonly replicateStripes?: (signal: AbortSignal, refused: StoreError) => Promise<number>
 }
 
 /** For chunks whose writes are still in memory. */
 export function storedBy(deps: RecopyDeps, page: readonly PageEntry[]): Stored {
   const writes = (): ChunkWrite[] => page.flatMap((entry) => (entry instanceof Member ? (entry.replicas ?? []) : entry))
   const settled = (): Promise<unknown> => Promise.all(writes().map((write) => write.settled))
+  const currentAcks = async (signal: AbortSignal): Promise<(ack: Ack) => boolean> => {
+    const generations = await refreshDisks(deps, signal)
+    return (ack) => generations.get(ack.target.disk) === ack.generation
+  }
   return {
     chunks: page.length,
     settled,
-    replace: async (signal, refused) => {
-      const generations = await refreshDisks(deps, signal)
-      const isCurrent = (ack: Ack): boolean => generations.get(ack.target.disk) === ack.generation
-      let made = await replaceLostCopies(deps, writes(), isCurrent, signal)
+    replace: async (signal) => replaceLostCopies(deps, writes(), await currentAcks(signal), signal),
+    replicateStripes: async (signal, refused) => {
       const stripes = stripesIn(page)
+      if (stripes.length === 0) return 0
+      const isCurrent = await currentAcks(signal)
+      let made = 0
       const broken = stripes.filter((stripe) => !stripe.isIntact(isCurrent))
       // Without a lost member, the cause is the policy or the layout, which holds for the other stripes too.
       const isAll = broken.length === 0 && refused.details.reason === 'stripe-refused'
@@ -74,12 +81,15 @@ export async function retryFenced<T>(
     } catch (error) {
       const failure = asStoreError(error, 'commit')
       if (!isFencedWrite(failure) || attempt >= (copies > 0 ? recopyTries : fencedTries)) throw failure
+      // It has no time limit, because on a slow link it takes several times as long as the upload did. Each step has one.
+      const replicated = (await stored.replicateStripes?.(signal, failure)) ?? 0
       const nowMs = clock.monotonicMs()
+      if (replicated > 0) endMs = undefined
       endMs ??= nowMs + fencedMs + stored.chunks * fencedChunkMs
       if (nowMs >= endMs) throw failure
       await withSignal(stored.settled(), signal)
       if (attempt > 1) await sleep(clock, 100 * attempt, signal)
-      copies = await recopy(deps, signal, stored, endMs - clock.monotonicMs(), failure)
+      copies = replicated + (await recopy(deps, signal, stored, endMs - clock.monotonicMs(), failure))
     }
   }
 }
@@ -95,7 +105,7 @@ async function recopy(
   const { clock, log } = deps.env
   const scope = new Scope(clock, { signal, timeoutMs: Math.max(1, limitMs) }, 'copy chunks again')
   try {
-    const copies = await stored.replace(scope.signal, refused)
+    const copies = await stored.replace(scope.signal)
     if (copies > 0) log.info('lost copies replaced before the commit', { copies, reason: refused.message })
     return copies
   } catch (error) {

@@ -38,7 +38,7 @@ export async function recount(deps: HandlerDeps, staged: Staged): Promise<void> 
     await proposeTo(deps, { kind: 'beginRecount', nowMs: deps.env.clock.wallMs(), manifest })
     const losses = points.losses()
     const { pages = 0, counts = 0 } = points.manifest(manifest) ?? {}
-    const durable = await leastCopies(deps, manifest, pages)
+    const durable = await leastCopies(deps, staged, pages)
     const nowMs = deps.env.clock.wallMs()
     await proposeTo(deps, { kind: 'recountUpload', nowMs, manifest, losses, counts, durable })
     // Counting again cannot find more replicas.
@@ -47,7 +47,7 @@ export async function recount(deps: HandlerDeps, staged: Staged): Promise<void> 
 }
 
 /** The lowest replica count of any chunk in the upload, excluding surplus replicas. */
-async function leastCopies(deps: HandlerDeps, manifest: string, pages: number): Promise<number> {
+async function leastCopies(deps: HandlerDeps, { manifest, concern }: Staged, pages: number): Promise<number> {
   const { points, queries } = deps.machine
   const copiesOf = (chunk: ChunkRecord | undefined): number => {
     // A chunk from another commit (possible at cluster version 1) would not report its losses to this upload. A damaged
@@ -65,7 +65,9 @@ async function leastCopies(deps: HandlerDeps, manifest: string, pages: number): 
     const chunks = await queries.chunks(page.map(({ id }) => id))
     for (const chunk of chunks) least = Math.min(least, copiesOf(chunk))
     // A staged stripe was whole, and is now up to repair, which may wait for a machine. The reply has its true count.
-    for (const { stripe, durable } of protectionsOf(points, chunks)) least = Math.min(least, durable && stripe.m + 1)
+    // Only the concern `all` would rather fail.
+    for (const { stripe, durable } of protectionsOf(points, chunks))
+      least = Math.min(least, concern === 'all' ? durable : durable && stripe.m + 1)
   }
   return least
 }

@@ -8,6 +8,7 @@
 import { equalBytes } from '../../../base/bytes.ts'
 import { blockSumsOf, chunkRoot } from '../../../core/chunk/sums.ts'
 import { factorsFor } from '../../../core/erasure/matrix.ts'
+import { StoreError } from '../../../model/errors.ts'
 import { Scope, throwIfAborted } from '../../call/scope.ts'
 import type { Capabilities } from '../../transport/capabilities.ts'
 import type { Target } from '../../transport/target.ts'
@@ -29,55 +30,73 @@ export interface StoredMember {
 /** Bytes in memory need no disk. */
 export type Source = StoredMember | Uint8Array
 
-/** `sources` has the k + m members. `suspects` has the disks that failed, and gets those that fail now. */
+interface Stripe {
+  readonly k: number
+  /** The k + m members. */
+  readonly sources: readonly Source[]
+}
+
+/** `suspects` has the disks whose last use failed. They are tried last, and this call updates them. */
 export async function recoverMember(
   deps: RecopyDeps,
-  { k, sources }: { readonly k: number; readonly sources: readonly Source[] },
+  { k, sources }: Stripe,
   position: number,
   suspects: Set<number>,
   signal: AbortSignal,
 ): Promise<Uint8Array> {
-  const read = (member: StoredMember, own: AbortSignal): Promise<Uint8Array> => {
-    const candidates = member.targets.map((target) => ({ target, state: 'current' }))
-    return readBack(deps, { ...member, candidates }, own)
+  const wanted = sources[position] as StoredMember
+  const sum = deps.env.hasher.sumInto.bind(deps.env.hasher)
+  const unread = new Set<number>()
+  let cause: unknown
+  const costOf = (at: number): number => {
+    const source = sources[at] as Source
+    return source instanceof Uint8Array ? 0 : source.targets.some(({ disk }) => !suspects.has(disk)) ? 1 : 2
   }
-  const isLikely = (source: Source): boolean =>
-    source instanceof Uint8Array || source.targets.some(({ disk }) => !suspects.has(disk))
-  const tryRead = async (source: Source): Promise<Uint8Array | undefined> => {
+  const tryRead = async (at: number, timeoutMs: number | undefined): Promise<Uint8Array | undefined> => {
+    const source = sources[at] as Source
     if (source instanceof Uint8Array) return source
-    const scope = new Scope(deps.env.clock, { signal, timeoutMs: readMs }, 'read a member of a stripe')
+    const scope = new Scope(deps.env.clock, { signal, timeoutMs }, 'read a member of a stripe')
     try {
-      return await read(source, scope.signal)
-    } catch {
+      const candidates = source.targets.map((target) => ({ target, state: 'current' }))
+      const bytes = await readBack(deps, { ...source, candidates }, scope.signal)
+      for (const { disk } of source.targets) suspects.delete(disk)
+      return bytes
+    } catch (error) {
       throwIfAborted(signal)
+      cause = error
       for (const { disk } of source.targets) suspects.add(disk)
+      unread.add(at)
       return undefined
     } finally {
       scope.close()
     }
   }
-  const wanted = sources[position] as StoredMember
-  const decode = async (positions: readonly number[]): Promise<Uint8Array | undefined> => {
+  const decode = async (positions: number[], timeoutMs: number | undefined): Promise<Uint8Array | undefined> => {
     const result = new Uint8Array(wanted.length)
     for (const [i, factor] of factorsFor(k, positions, position).entries()) {
-      const bytes = await tryRead(sources[positions[i] as number] as Source)
+      const bytes = await tryRead(positions[i] as number, timeoutMs)
       if (bytes === undefined) return undefined
       await addToEach(deps.env, [result], bytes.subarray(0, result.length), [factor])
     }
-    return result
+    if (equalBytes(chunkRoot(sum, result.length, blockSumsOf(sum, result)), wanted.root)) return result
+    // The parity is wrong, so only the member's own disk can help.
+    for (const at of positions) unread.add(at)
+    return undefined
   }
-  const sum = deps.env.hasher.sumInto.bind(deps.env.hasher)
-  const direct = isLikely(wanted) ? await tryRead(wanted) : undefined
-  if (direct !== undefined) return direct
-  // Each failed read adds a suspect, so the loop ends.
-  for (;;) {
-    const likely = [...sources.keys()].filter((other) => other !== position && isLikely(sources[other] as Source))
-    if (likely.length < k) break
-    const isInMemory = (other: number): number => Number(sources[other] instanceof Uint8Array)
-    const decoded = await decode(likely.sort((a, b) => isInMemory(b) - isInMemory(a)).slice(0, k))
-    if (decoded === undefined) continue
-    if (equalBytes(chunkRoot(sum, decoded.length, blockSumsOf(sum, decoded)), wanted.root)) return decoded
-    break
+  const isStored = (source: Source): boolean => source instanceof Uint8Array || source.targets.length > 0
+  for (const timeoutMs of [readMs, undefined]) {
+    unread.clear()
+    // Each attempt that fails adds to `unread`, so this ends.
+    for (;;) {
+      const left = [...sources.keys()].filter((at) => !unread.has(at) && isStored(sources[at] as Source))
+      const others = left.filter((at) => at !== position).sort((a, b) => costOf(a) - costOf(b))
+      const canDecode = others.length >= k
+      const readsOwn = left.includes(position) && (!canDecode || costOf(position) < 2)
+      if (!readsOwn && !canDecode) break
+      const bytes = await (readsOwn ? tryRead(position, timeoutMs) : decode(others.slice(0, k), timeoutMs))
+      if (bytes !== undefined) return bytes
+    }
   }
-  return read(wanted, signal)
+  const message = 'put: too many disks were lost before the commit: write the object again'
+  throw new StoreError('FENCED', message, { cause, outcome: 'definite' })
 }

@@ -4,6 +4,7 @@ import { expect } from 'chai'
 import type { ErasureKernel } from '../../../../src/ports/compute/erasure-kernel.ts'
 import type { Store } from '../../../../src/sdk/api/types.ts'
 import { assertContent, logged, stored, untilStored, widths } from '../../../meta/control/erasure/kit.ts'
+import { codeOf } from '../../../support/outcomes.ts'
 import { bucket, chunkBytes, type StripeCluster } from '../../../support/stripes.ts'
 import { MiB, onCoded, simdKernel, streamOf } from './kit.ts'
 
@@ -90,6 +91,29 @@ describe('a put to a bucket whose policy has no delay', () => {
   }
 
   it(
+    'survives the restart of one machine and then the loss of another (erasure rule 19)',
+    onCoded({}, async (cluster) => {
+      const bytes = cluster.content(20 * chunkBytes)
+      const body = streamOf(bytes, chunkBytes, async (at) => {
+        if (at === 2 * chunkBytes) cluster.node('s1').crash()
+        if (at === 6 * chunkBytes) {
+          await cluster.sleep(10_000)
+          cluster.node('s1').start()
+          await cluster.ready()
+          await cluster.sleep(60_000)
+        }
+        if (at !== bytes.length) return
+        await cluster.sleep(1000)
+        cluster.node('s2').crash()
+        await cluster.sleep(30_000)
+      })
+      await cluster.store.put(bucket, 'a', body, { size: bytes.length })
+      expect(logged(cluster, 'stripe is stored as replicas')).to.equal(1)
+      await assertContent(cluster.store, 'a', bytes)
+    }),
+  )
+
+  it(
     'sends a member to a spare disk if the cluster has one',
     onCoded({ nodes: 7, disksPerNode: 1, zones: 1 }, async (cluster) => {
       await putDuring(cluster, 1, () => {
@@ -136,6 +160,21 @@ describe('a put to a bucket whose policy has no delay', () => {
       },
     )()
   })
+
+  it(
+    'refuses a staged stripe without a spare member under the write concern all',
+    onCoded({}, async (cluster) => {
+      const bytes = cluster.content(516 * chunkBytes)
+      const body = streamOf(bytes, chunkBytes, async (at) => {
+        if (at !== bytes.length) return
+        await cluster.until('the first page is staged', async () => (await cluster.stripes()).length === 128)
+        cluster.node('s3').crash()
+        await cluster.sleep(30_000)
+      })
+      const options = { size: bytes.length, replicas: 2, write: 'all' } as const
+      expect(await codeOf(cluster.store.put(bucket, 'a', body, options))).to.equal('FENCED')
+    }),
+  )
 
   it(
     'stages the stripes of a long upload, and commits them after the loss of a machine',

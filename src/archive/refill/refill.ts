@@ -7,7 +7,7 @@ import type { ChunkId } from '../../model/ids.ts'
 import { lostCountedMax } from '../../model/lost.ts'
 import type { WorkCount } from '../../model/tasks/progress.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import type { RefillPage } from '../../sdk/refill/types.ts'
+import type { RefillPage, RefillStripe } from '../../sdk/refill/types.ts'
 import type { Archive, ArchiveEnv, Batches, ChunkRead, Point } from '../types.ts'
 
 type RefillEnv = Pick<ArchiveEnv, 'clock' | 'log'>
@@ -31,6 +31,8 @@ interface RefillOptions {
 interface ChunksOptions extends RefillOptions {
   /** Best first. */
   readonly points: readonly Point[]
+  /** They are stored first, and `chunks` is read only after that. */
+  readonly stripes?: Batches<RefillStripe> | undefined
   readonly chunks: Batches<PageChunk>
   readonly onBatch?: (result: RefillResult) => void
   /** Gets the chunks that the archive did not supply, or that the cluster did not take. */
@@ -48,8 +50,14 @@ interface LostOptions extends RefillOptions {
   readonly onProgress?: ((count: WorkCount) => void) | undefined
 }
 
+interface Batch {
+  readonly reads: readonly ChunkRead[]
+  readonly stripe?: RefillStripe
+}
+
 const batchBytes = 8 * 1024 * 1024
-const batchesAtOnce = 8
+/** What is being stored at once. One batch may exceed it. */
+const flight = { batches: 16, bytes: 8 * batchBytes }
 const namedMax = 1000
 const retryFirstMs = 60_000
 const retryMaxMs = 3_600_000
@@ -87,31 +95,58 @@ function emptyResult(): RefillResult {
   return { chunks: 0, bytes: 0, unsupplied: 0, unsuppliedIds: [] }
 }
 
-async function* batchesOf(reads: Batches<ChunkRead>): Batches<ChunkRead> {
+async function* batchesOf({ archive, points, chunks }: ChunksOptions): AsyncGenerator<Batch> {
   let batch: ChunkRead[] = []
   let bytes = 0
-  for await (const some of reads) {
+  for await (const some of archive.readChunks(points, chunks)) {
     for (const read of some) {
       if ('bytes' in read) bytes += read.bytes.length
       if (batch.push(read) < refillBatchMax && bytes < batchBytes) continue
-      yield batch
+      yield { reads: batch }
       batch = []
       bytes = 0
     }
   }
-  if (batch.length > 0) yield batch
+  if (batch.length > 0) yield { reads: batch }
 }
 
-async function storeBatch(options: ChunksOptions, batch: readonly ChunkRead[], result: RefillResult): Promise<void> {
+/** It leaves out a stripe that the archive cannot supply whole. Its chunks still await refill then. */
+async function* stripesOf({ archive, points, stripes }: ChunksOptions): AsyncGenerator<Batch> {
+  if (stripes === undefined) return
+  const asked: RefillStripe[] = []
+  async function* members(pages: Batches<RefillStripe>): Batches<PageChunk> {
+    for await (const page of pages) {
+      asked.push(...page)
+      yield page.flatMap(({ data }) => data.map(({ id, length, root }) => ({ id, length, root })))
+    }
+  }
+  const arrived: ChunkRead[] = []
+  for await (const some of archive.readChunks(points, members(stripes))) {
+    for (const read of some) {
+      if (arrived.push(read) < (asked[0] as RefillStripe).data.length) continue
+      const batch = { reads: arrived.splice(0), stripe: asked.shift() as RefillStripe }
+      if (batch.reads.every((one) => 'bytes' in one)) yield batch
+    }
+  }
+}
+
+async function storeBatch(
+  options: ChunksOptions,
+  { reads: batch, stripe }: Batch,
+  result: RefillResult,
+): Promise<void> {
   const { store, signal, onBatch, onFailed } = options
   const intact = batch.flatMap((read) => ('bytes' in read ? { id: read.chunk.id, bytes: read.bytes } : []))
-  const stored = new Set(intact.length === 0 ? [] : await store.chunks.refill.put(intact, { signal }))
+  const { refill } = store.chunks
+  const put = (): Promise<number[]> =>
+    stripe ? refill.putStripe(stripe, intact, { signal }) : refill.put(intact, { signal })
+  const stored = new Set(intact.length === 0 ? [] : await put())
   result.chunks += stored.size
   for (const { id, bytes } of intact) if (stored.has(id)) result.bytes += bytes.length
   const failed = batch.filter((read) => 'error' in read)
   if (failed[0] !== undefined) {
     const ids = failed.map(({ chunk }) => chunk.id)
-    await store.chunks.refill.abandon(ids, { signal })
+    await refill.abandon(ids, { signal })
     result.firstError ??= failed[0].error
     result.unsupplied += ids.length
     result.unsuppliedIds.push(...ids.slice(0, namedMax - result.unsuppliedIds.length))
@@ -120,28 +155,43 @@ async function storeBatch(options: ChunksOptions, batch: readonly ChunkRead[], r
   onBatch?.(result)
 }
 
-/** A chunk that awaits refill and that no point holds becomes lost. A store that does not answer fails the call instead. */
-export async function refillChunks({ log }: RefillEnv, options: ChunksOptions): Promise<RefillResult> {
-  const { archive, points, chunks, onFailed } = options
-  const result = emptyResult()
-  const running: Promise<void>[] = []
+/** Resolves to the first failure, after which it begins no batch. */
+async function storeAll(
+  options: ChunksOptions,
+  batches: AsyncIterable<Batch>,
+  result: RefillResult,
+): Promise<StoreError | undefined> {
+  const running: { readonly stored: Promise<void>; readonly bytes: number }[] = []
+  const isFull = (): boolean =>
+    running.length >= flight.batches || running.reduce((sum, { bytes }) => sum + bytes, 0) >= flight.bytes
   const failures: StoreError[] = []
   try {
-    for await (const batch of batchesOf(archive.readChunks(points, chunks))) {
+    for await (const batch of batches) {
       const stored = storeBatch(options, batch, result).catch((error: unknown) => {
         failures.push(asStoreError(error, 'refill chunks'))
-        onFailed?.(batch.map(({ chunk }) => chunk.id))
+        options.onFailed?.(batch.reads.map(({ chunk }) => chunk.id))
       })
-      if (running.push(stored) === batchesAtOnce) await running.shift()
+      // A batch of replicas has many chunks, however small they are.
+      const bytes = batch.reads.reduce((sum, { chunk }) => sum + chunk.length, 0)
+      running.push({ stored, bytes: batch.stripe ? bytes : batchBytes })
+      while (isFull()) await running.shift()?.stored
       if (failures.length > 0) break
     }
   } finally {
-    await Promise.all(running)
+    await Promise.all(running.map(({ stored }) => stored))
   }
+  return failures[0]
+}
+
+/** A chunk that awaits refill and that no point holds becomes lost. A store that does not answer fails the call instead. */
+export async function refillChunks({ log }: RefillEnv, options: ChunksOptions): Promise<RefillResult> {
+  const result = emptyResult()
+  const failure =
+    (await storeAll(options, stripesOf(options), result)) ?? (await storeAll(options, batchesOf(options), result))
   if (result.chunks > 0) log.info('chunks refilled from the archive', { chunks: result.chunks, bytes: result.bytes })
   if (result.firstError !== undefined)
     log.warn('the archive cannot supply chunks', { chunks: result.unsupplied, reason: result.firstError.message })
-  if (failures[0] !== undefined) throw failures[0]
+  if (failure !== undefined) throw failure
   return result
 }
 
@@ -151,6 +201,15 @@ async function* pagesOf({ store, signal }: RefillOptions, scans: boolean): Async
     const page = await store.chunks.refill.list({ from, scans, signal })
     yield page
     from = page.next
+  } while (from !== 0)
+}
+
+async function* listedStripes({ store, signal }: RefillOptions): Batches<RefillStripe> {
+  let from = 0
+  do {
+    const { stripes, next } = await store.chunks.refill.listStripes({ from, signal })
+    if (stripes.length > 0) yield stripes
+    from = next
   } while (from !== 0)
 }
 
@@ -177,6 +236,7 @@ async function refillListed(
   return refillChunks(env, {
     ...options,
     points,
+    stripes: isRestore ? listedStripes(options) : undefined,
     chunks: chunks(),
     onFailed: (ids) => memory.add(ids),
     onBatch: ({ bytes }) =>

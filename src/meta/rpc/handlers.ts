@@ -8,7 +8,8 @@
 
 import { spentIdsVersion } from '../../core/meta/replicas/spent-ids.ts'
 import { type Rate, RateLimit } from '../common/rate-limit.ts'
-import { placeOrWait } from '../control/space/waiting-writers.ts'
+import { withNearVersion } from '../replica/near-version.ts'
+import { placeOrWait, placeStripesOrWait } from '../control/space/waiting-writers.ts'
 import { grantedTtlMs } from '../../core/meta/objects/leases.ts'
 import type { Command } from '../../core/meta/schema/commands.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -76,7 +77,6 @@ import { createUploadCalls } from '../uploads/calls.ts'
 import { offerChunk, OverlappedReads } from './overlapped-reads.ts'
 import { stripeWidths } from './stripes/stripe-widths.ts'
 import { volumeSpace } from './volume-space.ts'
-import { placeStripes } from '../control/placement/place-stripes.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
@@ -201,8 +201,8 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     place: async (request, _ticket, caller) => {
       checkPlace(request)
       requireLeader(deps)
-      const { context, topology } = await caller.wait(control.loadedLeader())
-      if (request.stripe) return placeStripes(context, topology, request, request.stripe)
+      await caller.wait(control.loadedLeader())
+      if (request.stripe) return caller.wait(placeStripesOrWait(control.leader(), request, request.stripe))
       return caller.wait(control.leader().space.advise(placeOrWait(control.leader(), request)))
     },
     unpinChunk: (request, ticket, caller) => finish(write(toUnpinChunk(request, now()), ticket, caller)),
@@ -326,6 +326,9 @@ async function checkCommit(
   request: holdfast.v1.CheckCommitRequest,
   caller: Caller,
 ): Promise<holdfast.v1.CheckCommitReply.$Properties> {
+  // Without these facts, the version of another store looks invalid.
+  for (const { put } of request.operations.slice(0, limits.commitObjectsMax))
+    if (put?.imported) await withNearVersion(deps.machine.queries, put, put.imported)
   const changes = toChanges(request)
   requireLeader(deps)
   try {

@@ -21,6 +21,7 @@ export class SpaceWaits {
   #storedMs = Number.NEGATIVE_INFINITY
   #blockedMs = Number.NEGATIVE_INFINITY
   #withoutMs = Number.NEGATIVE_INFINITY
+  #withoutStripeMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -50,5 +51,15 @@ export class SpaceWaits {
     const nowMs = this.#clock.monotonicMs()
     if (isNeeded) return nowMs - Math.max(startMs, this.#storedMs) < stuckMs
     return nowMs - startMs < optionalReplicaMs && nowMs - this.#withoutMs >= withoutMs
+  }
+
+  /** The same for the room of a stripe. `isNeeded`: its replicas would wait too. Otherwise it counts as an optional one. */
+  stripeMayWait(startMs: number, isNeeded: boolean): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    if (isNeeded) return this.mayWait(startMs, true)
+    if (nowMs - this.#withoutStripeMs < withoutMs) return false
+    const mayWait = nowMs - startMs < optionalReplicaMs
+    if (!mayWait) this.#withoutStripeMs = nowMs
+    return mayWait
   }
 }

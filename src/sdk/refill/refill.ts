@@ -10,15 +10,10 @@ import type { Call } from '../call/trace.ts'
 import type { ObjectDeps } from '../objects.ts'
 import { Capabilities } from '../transport/capabilities.ts'
 import { targetsOf } from '../write/placements.ts'
-import type { Refill, RefillBytes } from './types.ts'
+import { type Summed, tryStripe } from './refill-stripe.ts'
+import type { Refill, RefillBytes, RefillStripe } from './types.ts'
 
 type Deps = ObjectDeps['upload']
-
-interface Summed extends RefillBytes {
-  readonly length: number
-  readonly root: Uint8Array
-  readonly blockSums: Uint8Array
-}
 
 interface Sent {
   readonly chunks: holdfast.v1.ChunkRef.$Properties[]
@@ -72,15 +67,32 @@ async function send(
   return { chunks: await Promise.all(sent).finally(() => scope.close()), failures }
 }
 
-async function putAll(deps: Deps, given: readonly RefillBytes[], call: Call): Promise<number[]> {
+function summed({ env: { hasher } }: Deps, given: readonly RefillBytes[]): Summed[] {
+  const sum = hasher.sumInto.bind(hasher)
+  return given.map(({ id, bytes }) => {
+    const blockSums = blockSumsOf(sum, bytes)
+    return { id, bytes, length: bytes.length, blockSums, root: chunkRoot(sum, bytes.length, blockSums) }
+  })
+}
+
+async function putStripe(deps: Deps, stripe: RefillStripe, given: readonly Summed[], call: Call): Promise<number[]> {
+  const { isSealed, sent } = await tryStripe(deps, stripe, given, call)
+  if (isSealed) return given.map(({ id }) => id)
+  const stored = await putAll(deps, given, call)
+  // The leader then removes the members that did not become replicas.
+  const chunks = sent.map((ref) => ({
+    ...ref,
+    replicas: [],
+    copying: ref.replicas?.map(({ disk }) => disk ?? 0) ?? [],
+  }))
+  if (chunks.length > 0) await deps.meta.call('refill', { step: 'commit', chunks }, call)
+  return stored
+}
+
+async function putAll(deps: Deps, given: readonly Summed[], call: Call): Promise<number[]> {
   const { env, meta, retryMs, placements } = deps
   const startMs = env.clock.monotonicMs()
-  const sum = env.hasher.sumInto.bind(env.hasher)
-  const pending = new Map<number, Summed>()
-  for (const { id, bytes } of given) {
-    const blockSums = blockSumsOf(sum, bytes)
-    pending.set(id, { id, bytes, length: bytes.length, blockSums, root: chunkRoot(sum, bytes.length, blockSums) })
-  }
+  const pending = new Map(given.map((chunk) => [chunk.id, chunk]))
   const all: number[] = []
   let exclude: number[] = []
   let failure: StoreError | undefined
@@ -122,7 +134,17 @@ export function createRefill({ upload, traces }: ObjectDeps): Refill {
         meta.call('listRefills', { from, scans }, { signal }),
       ),
     put: (chunks, options = {}) =>
-      traces.within(env.clock, options, 'chunk put', {}, (call) => putAll(upload, chunks, call)),
+      traces.within(env.clock, options, 'chunk put', {}, (call) => putAll(upload, summed(upload, chunks), call)),
+    listStripes: ({ from, ...limits }) =>
+      within(env.clock, limits, 'list stripes to refill', async (signal) => {
+        const { stripes, next, chunks } = await meta.call('listRefills', { from, stripes: true }, { signal })
+        // An older leader lists chunks instead.
+        return { stripes, next: chunks.length > 0 ? 0 : next }
+      }),
+    putStripe: (stripe, chunks, options = {}) =>
+      traces.within(env.clock, options, 'chunk put', {}, (call) =>
+        putStripe(upload, stripe, summed(upload, chunks), call),
+      ),
     abandon: (ids, options = {}) =>
       within(env.clock, options, 'abandon a refill', async (signal) => {
         await meta.call('refill', { step: 'abandon', chunks: ids.map((id) => ({ id })) }, { signal })

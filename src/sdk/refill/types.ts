@@ -24,6 +24,23 @@ export interface RefillBytes {
   readonly bytes: Uint8Array
 }
 
+/** Chunks of one object that await refill, and that can be the data of a stripe. */
+export interface RefillStripe {
+  readonly bucket: number
+  readonly manifest: string
+  /** The bucket's policy. */
+  readonly k: number
+  readonly m: number
+  readonly copies: number
+  readonly data: readonly {
+    readonly id: number
+    readonly length: number
+    readonly root: Uint8Array
+    readonly part: number
+    readonly page: number
+  }[]
+}
+
 /** Stores chunks again under their old ids. Needs `holdfast:Backup`, `holdfast:Chunks` and cluster version 5. */
 export interface Refill {
   /** The chunks that may be refilled now, by id. `scans` reads all chunk records, and also finds those of a restore. */
@@ -33,6 +50,12 @@ export interface Refill {
    * back. Rejects with CONFLICT if the bytes do not match a chunk's length and root.
    */
   put(chunks: readonly RefillBytes[], options?: CallLimits): Promise<number[]>
+  /** The stripes that a restore can write directly. `next` is `from` of the next page, or 0. None below cluster version 7. */
+  listStripes(
+    options: CallLimits & { readonly from: number },
+  ): Promise<{ readonly stripes: readonly RefillStripe[]; readonly next: number }>
+  /** Like `put` for the data of a listed stripe, in its order. It stores replicas if it cannot store the stripe. */
+  putStripe(stripe: RefillStripe, chunks: readonly RefillBytes[], options?: CallLimits): Promise<number[]>
   /** Declares up to 256 chunks lost, if they await refill. They can still be refilled. */
   abandon(ids: readonly number[], options?: CallLimits): Promise<void>
 }

@@ -1,6 +1,6 @@
 /**
  * A client's path to a cluster that may be at another site (docs/design/replication.md). Such a client saves bytes
- * rather than time: it sends each chunk once, hedges nothing, and keeps to a rate in each direction.
+ * rather than time: it sends each chunk once (and the parity of its stripes), hedges nothing, and keeps to a rate in each direction.
  */
 
 import type { Clock } from '../../ports/clock.ts'

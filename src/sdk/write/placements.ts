@@ -119,7 +119,7 @@ export class Placements {
     this.space = new SpaceWaits(env.clock)
     this.order = new UploadOrder(env.clock)
     this.#lifetime = new Scope(env.clock, {}, 'find places for chunks')
-    this.stripes = new StripePlacements(env, meta, writes, this.#lifetime)
+    this.stripes = new StripePlacements(env, meta, writes, this.#lifetime, this)
   }
 
   /** Zones that a write waits for as long as they answer, whatever `minZones` is. */

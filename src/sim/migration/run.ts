@@ -58,7 +58,7 @@ export abstract class MigrationRun extends SimRun implements SimContext {
   readonly #meta: readonly string[]
   readonly #security: NodeSecurity
 
-  constructor(options: SimOptions, crypto: Crypto, metaCount: number) {
+  constructor(options: SimOptions, crypto: Crypto, metaCount: number, disksPerNode = 1) {
     super(options)
     this.#security = masterKeyOnly(crypto, this.random)
     const meta = Array.from({ length: metaCount }, (_, i) => metaAddress(i))
@@ -66,7 +66,7 @@ export abstract class MigrationRun extends SimRun implements SimContext {
     this.metas = meta.map((_, i) => new MetaHost(this, metaConfig(i, metaCount, timers), diskTimes, {}))
     this.#storages = [1, 2, 3].map((i) => {
       const place = { id: `s${i}`, zone: `z${i}`, address: `10.0.1.${i}:7500`, meta, metaSilenceMs: 5000 }
-      return new RealStorageHost(this, { ...place, heartbeatMs: timers.health.heartbeatMs }, diskTimes, 1)
+      return new RealStorageHost(this, { ...place, heartbeatMs: timers.health.heartbeatMs }, diskTimes, disksPerNode)
     })
     const disks = this.#storages.flatMap((storage) => storage.disks)
     this.invariants = new Invariants(disks, new History(), () => this.leader?.peek())

@@ -59,7 +59,7 @@ export class Rig extends SimRun {
   readonly archived: Map<number, Uint8Array>
   /** The chunks that the archive was asked for. */
   reads = 0
-  /** Delays the next commit of a refill. */
+  /** Delays the next commit or seal of a refill. */
   beforeCommit: (() => Promise<void>) | undefined
   readonly #env: Env = this.env(bystander('archiver'))
   readonly #script: (rig: Rig) => Promise<void>
@@ -100,7 +100,8 @@ export class Rig extends SimRun {
       const send = stream.send.bind(stream)
       stream.send = (message) => {
         const delay = this.beforeCommit
-        if (!delay || (message as holdfast.v1.MetaRequest).refill?.step !== 'commit') return send(message)
+        const step = (message as holdfast.v1.MetaRequest).refill?.step
+        if (!delay || (step !== 'commit' && step !== 'seal')) return send(message)
         this.beforeCommit = undefined
         delay().then(
           () => send(message),

@@ -3,7 +3,11 @@
 import { expect } from 'chai'
 import { type Rig, simulated } from '../../archive/refill/rig.ts'
 import { capacityBytes, diskBytes, diskSizes, objectBytes, onSmallDisks } from '../../support/erasure/full.ts'
-import type { StripeCluster } from '../../support/stripes.ts'
+import { diskSizesOf } from '../../../src/main/node/storage-disks.ts'
+import type { Store } from '../../../src/sdk/api/types.ts'
+import { assertContent } from '../../meta/control/erasure/kit.ts'
+import { codedBytesOf, MiB, onCoded, streamOf } from '../../sdk/write/stripes/kit.ts'
+import { bucket, type StripeCluster } from '../../support/stripes.ts'
 import { crash } from '../../meta/control/repair/stripes/steps.ts'
 
 const hourMs = 3_600_000
@@ -79,12 +83,57 @@ describe('long: erasure coding on full disks', () => {
   )
 })
 
+describe('long: one object that takes 90 % of the space for stripes', () => {
+  const partBytes = 8 * MiB
+  const ways: Record<string, (store: Store, bytes: Uint8Array) => Promise<unknown>> = {
+    'a put': (store, bytes) => store.put(bucket, 'large', bytes),
+    'a put of unknown size': (store, bytes) => store.put(bucket, 'large', streamOf(bytes, MiB)),
+    'an upload with ten parts at once': async (store, bytes) => {
+      const upload = await store.uploads.create(bucket, 'large')
+      const parts: Awaited<ReturnType<Store['uploads']['putPart']>>[] = []
+      let next = 0
+      const send = async (): Promise<void> => {
+        for (let i = next++; i * partBytes < bytes.length; i = next++)
+          parts[i] = await store.uploads.putPart(upload, i + 1, bytes.subarray(i * partBytes, (i + 1) * partBytes))
+      }
+      await Promise.all(Array.from({ length: 10 }, send))
+      await store.uploads.complete(upload, parts)
+    },
+  }
+  const totalBytes = 160 * MiB
+  const defaults = { reserveBytes: 1024 * MiB, extentBytes: 256 * MiB, hasLowPreallocation: false }
+  const sizes = diskSizesOf(defaults, totalBytes)
+  const layout = {
+    capacityBytes: totalBytes,
+    diskSizes: { ...sizes, extentBytes: sizes.extentBytes ?? 0, arenaBytes: 32 * MiB },
+  }
+
+  for (const [way, write] of Object.entries(ways)) {
+    it(
+      `fits as ${way}, also in the place of a deleted one (erasure rule 21)`,
+      onCoded(layout, async (c, store) => {
+        const space = async () => (await store.admin.status()).space?.usable ?? { bytes: 0, erasure: undefined }
+        const usable = async () => (await space()).erasure?.bytes ?? 0
+        await c.until('the usable space is known', async () => (await usable()) > 0)
+        const bytes = c.content(Math.ceil(0.9 * (await usable())))
+        expect(bytes.length, 'beside what fits as replicas').to.be.above(1.7 * (await space()).bytes)
+        await write(store, bytes)
+        expect(await codedBytesOf(c)).to.be.at.least(bytes.length - 4 * MiB)
+        await store.delete(bucket, 'large')
+        await write(store, bytes)
+        c.node('s1').crash()
+        await assertContent(store, 'large', bytes)
+      }),
+    )
+  }
+})
+
 describe('long: the restore of coded data onto disks that it fills', () => {
   const layout = { nodes: 6, capacityBytes, diskSizes }
 
   it('says at its start what it needs, and converts while it refills (erasure rule 16)', async () => {
     const from = await simulated({ nodes: 6 }, async (rig) => {
-      await rig.store.erasure.set('bucket', '4+2', { afterMs: 3_600_000 })
+      await rig.store.erasure.set('bucket', '4+2', { afterMs: hourMs })
       await rig.fill([0.6 * codedBytes, ...Array<number>(12).fill(objectBytes)].map(Math.round))
     })
     const outlookOn = async (rig: Rig): Promise<string | undefined> => {
@@ -100,6 +149,12 @@ describe('long: the restore of coded data onto disks that it fills', () => {
       expect(await outlookOn(rig)).to.match(/cannot finish, because it fits only with erasure coding.*deletes resume/)
       await rig.store.admin.deletes.resume()
       expect(await outlookOn(rig)).not.to.include('cannot finish')
+      expect(await rig.refill()).to.include({ unsupplied: 0 })
+      await rig.expectWhole()
+    })
+    await simulated({ ...layout, from }, async (rig) => {
+      await rig.store.erasure.set('bucket', '4+2', { afterMs: 0 })
+      expect(await outlookOn(rig), 'without a delay, it needs no deletes').not.to.include('cannot finish')
       expect(await rig.refill()).to.include({ unsupplied: 0 })
       await rig.expectWhole()
     })

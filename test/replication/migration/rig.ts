@@ -44,8 +44,8 @@ export class Rig extends MigrationRun {
   fault: (request: MemoryRequest) => Fault | undefined = () => undefined
   readonly #work: (rig: Rig) => Promise<void>
 
-  constructor(work: (rig: Rig) => Promise<void>) {
-    super({ seed: 1, turns, chaosMs: 0, healMs: 0 }, nodeCrypto, 1)
+  constructor(work: (rig: Rig) => Promise<void>, disksPerNode = 1) {
+    super({ seed: 1, turns, chaosMs: 0, healMs: 0 }, nodeCrypto, 1, disksPerNode)
     this.#work = work
     this.digests = async () => createDigest
     this.source.versioning = 'Enabled'
@@ -131,6 +131,6 @@ export class Rig extends MigrationRun {
   }
 }
 
-export function onRig(work: (rig: Rig) => Promise<void>): () => Promise<void> {
-  return async () => void (await new Rig(work).run())
+export function onRig(work: (rig: Rig) => Promise<void>, disksPerNode = 1): () => Promise<void> {
+  return async () => void (await new Rig(work, disksPerNode).run())
 }

@@ -68,6 +68,18 @@ export const erasureConvert: readonly Mutant[] = [
     'this.isEarly ?',
     'false ?',
   ]),
+  mutant(
+    'erasure rule 21: a writer does not wait for the room of a stripe',
+    'sdk/write/stripes/stripe-placements.js',
+    { by: 'test', file: 'test/sdk/write/stripes/full-disks.test.js' },
+    ['nowMs >= untilMs ||', 'true ||'],
+  ),
+  mutant(
+    'erasure rule 22: a restore makes a stripe of two objects',
+    'core/meta/stripes/seal.js',
+    { by: 'test', file: 'test/archive/refill/stripes.test.js' },
+    ['isInObject(tx, body.manifest, member)', 'true'],
+  ),
   mutant('erasure rule 16: conversion has no headroom', `${folder}/stripe-planner.js`, full, ['givesUp ?', 'false ?']),
   mutant('erasure rule 16: conversion waits for the end of a restore', readiness, full, ['!isUrgent &&', '']),
   mutant(

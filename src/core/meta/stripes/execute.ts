@@ -11,7 +11,7 @@ import type { Transaction } from '../view.ts'
 import { dissolveStripe } from './dissolve.ts'
 import { readStripe, soundDisk } from './read.ts'
 import { erasureCommands, erasureKeys, type StripeId, stripeRecord } from './schema.ts'
-import { sealStripe } from './seal.ts'
+import { refillStripe, sealStripe } from './seal.ts'
 import { countStripe, getBucketErasure, putPolicy } from './totals.ts'
 
 export type ErasureCommand = Extract<Command, { kind: keyof typeof erasureCommands }>
@@ -27,6 +27,8 @@ export function executeErasureCommand(tx: Transaction, command: ErasureCommand):
     case 'sealStripe':
     case 'sealDiskStripe':
       return sealStripe(tx, command)
+    case 'refillStripe':
+      return refillStripe(tx, command)
     case 'unsealStripe':
       return unsealStripe(tx, command.stripe)
     case 'dropStripe':

@@ -110,18 +110,19 @@ export const erasureKeyParts = {
 const verified = { disk: uint, generation: uint }
 const now = { nowMs: uint }
 
-const seal = struct({
+const sealFields = {
   ...now,
   bucket: uint,
   manifest: hexId,
-  /** The leader's writer lease, which the ids of the parity chunks come from. */
+  /** The writer lease, which the ids of the parity chunks come from. */
   lease: uint,
   /** The zones of the cluster, including those that are down. */
   zones: uint,
   /** `part`: the part number in a multipart object, otherwise 0. `page`: in the manifest of that part or object. */
   data: list(struct({ id: uint, part: uint, page: uint, ...verified })),
   parity: list(struct({ id: uint, root, ...verified })),
-})
+}
+const seal = struct(sealFields)
 
 /** The stripes that a writer has made of one page, since cluster version 7. The leader adds the other fields. */
 export const writtenStripes = struct({
@@ -140,6 +141,8 @@ export const erasureCommands = {
   sealStripe: { tag: 201, body: seal },
   /** The same for a stripe whose members may share a node. */
   sealDiskStripe: { tag: 700, body: seal },
+  /** Since cluster version 7: creates a stripe of chunks that await refill, with their first replicas. */
+  refillStripe: { tag: 1750, body: struct({ ...sealFields, byDisk: bool, machines: uint, nodes: uint }) },
   /** Raises the replication factor of the data members to its former value. */
   unsealStripe: { tag: 202, body: struct({ ...now, stripe: uint }) },
   /** Ends an unsealed stripe and frees its parity. `proof` has the verified replicas of each data member. */

@@ -6,13 +6,15 @@
  */
 
 import { parityLayout, savedBytesOf } from '../../erasure/parity-layout.ts'
+import { codedWritesVersion } from '../../../model/erasure/scheme.ts'
 import { formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { openLease } from '../objects/leases.ts'
 import { getManifest } from '../objects/manifests.ts'
 import { demand, refuse } from '../refuse.ts'
-import { getChunk } from '../replicas/chunks.ts'
+import { getChunk, putChunk } from '../replicas/chunks.ts'
 import { putDeleting } from '../replicas/replicas.ts'
+import { isSpent } from '../replicas/spent-ids.ts'
 import type { Command } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { type ChunkRecord, pageRecord } from '../schema/records.ts'
@@ -24,6 +26,7 @@ import { erasureKeys, memberIds, stripeRecord, type StripeRecord, type WrittenSt
 import { getBucketErasure } from './totals.ts'
 
 type Seal = Extract<Command, { kind: 'sealStripe' | 'sealDiskStripe' }>
+type Making = Extract<Command, { kind: Seal['kind'] | 'refillStripe' }>
 type DataMember = Seal['data'][number]
 
 function mustHold(condition: boolean, problem: string): asserts condition {
@@ -32,34 +35,68 @@ function mustHold(condition: boolean, problem: string): asserts condition {
 
 /** A repeated command changes nothing. */
 export function sealStripe(tx: Transaction, body: Seal): void {
-  const scheme = checkShape(body.data, body.parity)
-  const ids = [...body.data, ...body.parity].map(({ id }) => id)
-  const id = ids[scheme.k] as number
-  const known = tx.get(erasureKeys.stripe(id), stripeRecord)
-  if (known !== undefined && memberIds(known).join() === ids.join()) return
+  if (isRepeated(tx, body)) return
   mustHold(!tx.cluster().deletesHeld, 'deletes are suspended')
+  const { record, data } = checkStripe(tx, body, body.kind === 'sealDiskStripe')
+  for (const { id, disk, chunk } of data) {
+    const name = `chunk ${formatChunkId(id)}`
+    const isKept = chunk.replicas.some((replica) => replica.disk === disk && replica.state === 'current')
+    mustHold(isKept, `${name} has no current replica on disk ${disk}`)
+    mustHold(!isBeingWritten(tx, chunk), `${name} is still being written`)
+  }
+  checkSpread(tx, record, [...body.data, ...body.parity], domainsOf(tx, body, data), mustHold)
+  addParity(tx, body, record)
+  for (const member of data) {
+    const givenUp = member.chunk.replicas.filter(({ disk, state }) => disk !== member.disk && state !== 'missing')
+    putDeleting(tx, member.id, { ...member.chunk, copies: 1, stripe: record.parity[0] as number }, givenUp)
+  }
+  createStripe(tx, record)
+}
+
+/** It gives up no replica, so it also works while a restored cluster suspends deletes. */
+export function refillStripe(tx: Transaction, body: Extract<Making, { kind: 'refillStripe' }>): void {
+  demand(tx.cluster().version >= codedWritesVersion, `refilled stripes need cluster version ${codedWritesVersion}`)
+  if (isRepeated(tx, body)) return
+  const { record, data } = checkStripe(tx, body, body.byDisk)
+  for (const { id, chunk } of data) mustHold(chunk.awaitsRefill === true, `chunk ${formatChunkId(id)} awaits no refill`)
+  const domains = { zone: body.zones, machine: body.machines, node: body.nodes }
+  checkSpread(tx, record, [...body.data, ...body.parity], domains, mustHold)
+  addParity(tx, body, record)
+  for (const { id, disk, generation, chunk } of data) {
+    const replicas = [{ disk, generation, state: 'current' as const }]
+    putChunk(tx, id, { ...chunk, copies: 1, replicas, stripe: record.parity[0] as number })
+  }
+  createStripe(tx, record)
+}
+
+function isRepeated(tx: Transaction, { data, parity }: Making): boolean {
+  const ids = [...data, ...parity].map(({ id }) => id)
+  const known = tx.get(erasureKeys.stripe(ids[checkShape(data, parity).k] as number), stripeRecord)
+  return known !== undefined && memberIds(known).join() === ids.join()
+}
+
+function checkStripe(
+  tx: Transaction,
+  body: Making,
+  byDisk: boolean,
+): { record: StripeRecord; data: (DataMember & { chunk: ChunkRecord })[] } {
+  const m = body.parity.length
   const [policy] = getBucketErasure(tx, body.bucket).policy
-  mustHold(policy?.m === scheme.m && policy.k >= scheme.k, 'the policy of the bucket has changed')
+  mustHold(policy?.m === m && policy.k >= body.data.length, 'the policy of the bucket has changed')
   const data = body.data.map((member) => ({ ...member, chunk: checkData(tx, body, member) }))
   const record: StripeRecord = {
     bucket: body.bucket,
     manifest: body.manifest,
     data: data.map((member) => ({ id: member.id, length: member.chunk.length, copies: member.chunk.copies })),
-    parity: ids.slice(scheme.k),
+    parity: body.parity.map(({ id }) => id),
     isUnsealing: false,
-    ...(body.kind === 'sealDiskStripe' && { byDisk: true }),
+    ...(byDisk && { byDisk }),
   }
-  mustHold(savedBytesOf(record.data, scheme.m) > 0, 'it would save no space')
-  checkSpread(tx, record, [...body.data, ...body.parity], domainsOf(tx, body, data), mustHold)
-  addParity(tx, body, record)
-  for (const member of data) {
-    const givenUp = member.chunk.replicas.filter(({ disk, state }) => disk !== member.disk && state !== 'missing')
-    putDeleting(tx, member.id, { ...member.chunk, copies: 1, stripe: id }, givenUp)
-  }
-  createStripe(tx, record)
+  mustHold(savedBytesOf(record.data, m) > 0, 'it would save no space')
+  return { record, data }
 }
 
-function checkData(tx: Transaction, body: Seal, member: DataMember): ChunkRecord {
+function checkData(tx: Transaction, body: Making, member: DataMember): ChunkRecord {
   const name = `chunk ${formatChunkId(member.id)}`
   const chunk = getChunk(tx, member.id)
   mustHold(chunk !== undefined && isInObject(tx, body.manifest, member), `${name} is not part of a live object`)
@@ -68,9 +105,6 @@ function checkData(tx: Transaction, body: Seal, member: DataMember): ChunkRecord
   mustHold(chunk.keptMs === undefined, `${name} is still marked as kept`)
   mustHold(chunk.references === 1 && !chunk.pinned, `${name} is shared`)
   mustHold(body.parity.length >= chunk.copies - 1, `the replicas of ${name} tolerate more failures`)
-  const isKept = chunk.replicas.some(({ disk, state }) => disk === member.disk && state === 'current')
-  mustHold(isKept, `${name} has no current replica on disk ${member.disk}`)
-  mustHold(!isBeingWritten(tx, chunk), `${name} is still being written`)
   return chunk
 }
 
@@ -97,13 +131,16 @@ function domainsOf(
 }
 
 /** The lease must be open, because its expiry lets the leader delete the parity as orphans. */
-function addParity(tx: Transaction, body: Seal, record: StripeRecord): void {
-  const { end } = openLease(tx, body.lease)
+function addParity(tx: Transaction, body: Making, record: StripeRecord): void {
+  const lease = openLease(tx, body.lease)
   const { length } = parityLayout(record.data.map((member) => member.length))
   demand(length <= limits.chunkBytesMax, `a parity chunk cannot have ${length} bytes`)
   for (const member of body.parity) {
-    const isFresh = member.id >= body.lease && member.id < end && getChunk(tx, member.id) === undefined
+    const isFresh = member.id >= body.lease && member.id < lease.end && getChunk(tx, member.id) === undefined
     demand(isFresh, `parity chunk ${formatChunkId(member.id)} needs an unused id of the lease`)
+    // Only a client abandons ids of an open lease.
+    const isSwept = body.kind === 'refillStripe' && isSpent(tx, lease, member.id)
+    mustHold(!isSwept, `parity chunk ${formatChunkId(member.id)} was garbage-collected`)
     putMember(tx, record, { ...member, length }, body.manifest)
   }
 }

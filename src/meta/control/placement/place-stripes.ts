@@ -8,7 +8,7 @@
 import { hostLevelOf, limitsOf, stripeLayout } from '../../../core/erasure/layout.ts'
 import { stripeHealth, stripeSurvives } from '../../../core/erasure/stripe-health.ts'
 import type { DiskLocation } from '../../../core/placement/spread.ts'
-import { codedWritesVersion, isValidScheme, type PlacedScheme } from '../../../model/erasure/scheme.ts'
+import { codedWritesVersion, isValidScheme, type PlacedScheme, type Scheme } from '../../../model/erasure/scheme.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -55,6 +55,30 @@ function layoutOf(topology: Topology, { k, m, unit }: PlacedScheme, disks: reado
   return stripeLayout([...places.keys()], k + m, limits).flatMap((place) => places.get(place) ?? [])
 }
 
+function isOff({ version, config }: LeaderContext, topology: Topology, copies: number): boolean {
+  return version < codedWritesVersion || config.placement.scatterWidth > 0 || topology.limited(copies) < copies
+}
+
+/** Of these disks, those for a stripe, or the one for the member that `have` lacks. Empty if they are too few. */
+export function chooseStripe(
+  context: LeaderContext,
+  topology: Topology,
+  { copies, have }: Pick<holdfast.v1.PlaceRequest, 'copies' | 'have'>,
+  policy: Scheme,
+  disks: readonly DiskLocation[],
+): DiskLocation[] {
+  if (isOff(context, topology, copies)) return []
+  const scheme = { ...fittedScheme(topology, policy), copies }
+  if (have.length > 0) {
+    const others = have.flatMap((disk) => topology.locationOf(disk) ?? [])
+    const mayFit = others.length === have.length && have.length + 1 >= 2 * scheme.m
+    const spare = disks.find((disk) => mayFit && isGoodLayout(context, topology, scheme, [...others, disk]))
+    return spare === undefined ? [] : [spare]
+  }
+  const layout = layoutOf(topology, scheme, disks)
+  return layout.length === scheme.k + scheme.m && isGoodLayout(context, topology, scheme, layout) ? layout : []
+}
+
 /** With `have`, which are the other members of one stripe, it places only the missing member. */
 export function placeStripes(
   context: LeaderContext,
@@ -64,20 +88,8 @@ export function placeStripes(
 ): holdfast.v1.PlaceReply.$Properties {
   if (!isValidScheme({ k, m }) || have.length >= k + m)
     throw new StoreError('INVALID_ARGUMENT', 'field stripe is not valid: give the scheme of the policy')
-  const isOff = context.version < codedWritesVersion || context.config.placement.scatterWidth > 0
-  if (isOff || topology.limited(copies) < copies) return {}
-  const scheme = { ...fittedScheme(topology, { k, m }), copies }
-  const others = have.flatMap((disk) => topology.locationOf(disk) ?? [])
-  const choose = (): DiskLocation[] => {
-    const disks = drawDisks(context, topology, exclude)
-    if (have.length > 0) {
-      const mayFit = others.length === have.length && have.length + 1 >= 2 * m
-      const spare = disks.find((disk) => mayFit && isGoodLayout(context, topology, scheme, [...others, disk]))
-      return spare === undefined ? [] : [spare]
-    }
-    const layout = layoutOf(topology, scheme, disks)
-    return layout.length === scheme.k + m && isGoodLayout(context, topology, scheme, layout) ? layout : []
-  }
+  const choose = (): DiskLocation[] =>
+    chooseStripe(context, topology, { copies, have }, { k, m }, drawDisks(context, topology, exclude))
   const placements: { disks: DiskNumber[] }[] = []
   while (placements.length < Math.min(chunks, stripesMax)) {
     const disks = choose().map(({ disk }) => disk)

@@ -8,7 +8,7 @@
 
 import { equalBytes } from '../../../base/bytes.ts'
 import { refillTotalsKey, refillTotalsRecord } from '../../../core/meta/refill/schema.ts'
-import type { ReplicaChange } from '../../../core/meta/schema/commands.ts'
+import type { Command, ReplicaChange } from '../../../core/meta/schema/commands.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
@@ -17,6 +17,7 @@ import { lostCountedMax } from '../../../model/lost.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Deletes } from '../gc/deletes.ts'
 import { type DiskChooser, diskChooser } from '../placement/place-chunks.ts'
+import { isGoodLayout } from '../placement/place-stripes.ts'
 import { noRoom } from '../placement/write-capacity.ts'
 import type { Reconcile } from '../reconcile/reconcile.ts'
 import { factsOf } from '../repair/chunk-facts.ts'
@@ -25,9 +26,15 @@ import type { SpacePressure } from '../space/pressure.ts'
 import { awaitsRoom } from '../space/waiting-writers.ts'
 import { change, type ReplicaVerifier } from '../verify/replica-verifier.ts'
 import { type DueParts, DueRefills } from './due.ts'
+import { refillPolicy, StripeLists } from './stripe-lists.ts'
 
 type ChunkRef = holdfast.v1.ChunkRef
 type Reply = holdfast.v1.RefillReply.$Properties
+
+export type StripeToSeal = Pick<
+  Extract<Command, { kind: 'refillStripe' }>,
+  'bucket' | 'manifest' | 'lease' | 'data' | 'parity'
+>
 
 interface RefillParts extends DueParts {
   readonly verifier: ReplicaVerifier
@@ -41,6 +48,7 @@ const blockedMs = 120_000
 const againMs = 300
 
 export class Refills {
+  readonly stripes: StripeLists
   readonly #parts: RefillParts
   readonly #changes: ReplicaChanges
   readonly #deletes: Deletes
@@ -54,6 +62,7 @@ export class Refills {
     this.#changes = changes
     this.#deletes = deletes
     this.#due = new DueRefills(parts)
+    this.stripes = new StripeLists(parts.context, parts.topology)
   }
 
   isCommitting(chunk: ChunkId): boolean {
@@ -175,6 +184,54 @@ export class Refills {
         if (!isListed(disk) && topology.disks.has(disk)) reconcile.strays.doubt(disk, id)
     }
     return { stored }
+  }
+
+  /** The caller chooses the disks of a stripe as a put does, so it gets a capability for each node. */
+  async admit(refs: readonly ChunkRef[]): Promise<Reply> {
+    const { topology } = this.#parts
+    const awaited = (await this.#dueOf(refs)).filter(({ record }) => record.awaitsRefill === true)
+    if (awaited.length < refs.length) return {}
+    const disks = new Map([...topology.disks.values()].map(({ number, record }) => [record.node, number]))
+    return { chunks: refs.map(({ id }) => ({ id })), disks: topology.addresses(disks.values()) }
+  }
+
+  /** `refs` has the data and the parity. The parity is safe from deletes while its lease is open. */
+  async seal(stripe: StripeToSeal, refs: readonly ChunkRef[]): Promise<Reply> {
+    const ids = stripe.data.map(({ id }) => id)
+    if (!ids.some((id) => this.#committing.has(id))) {
+      for (const id of ids) this.#committing.add(id)
+      await this.#seal(stripe, refs.slice(0, ids.length)).finally(() => {
+        for (const id of ids) this.#committing.delete(id)
+      })
+    }
+    const records = await this.#parts.context.queries.chunks(ids)
+    return { stored: records.every((record) => record?.stripe === stripe.parity[0]?.id) ? ids : [] }
+  }
+
+  async #seal(stripe: StripeToSeal, refs: readonly ChunkRef[]): Promise<void> {
+    const { context, topology } = this.#parts
+    const { data, parity } = stripe
+    const due = await this.#dueOf(refs)
+    const policy = refillPolicy(context, stripe.bucket)
+    if (policy === undefined || due.length < data.length) return
+    if (data.some(({ id, disk }) => this.#deletes.pending(disk, id))) return
+    const { unit } = topology.placedScheme(policy)
+    const copies = Math.max(...due.map(({ record }) => record.copies))
+    const places = [...data, ...parity].flatMap(({ disk }) => topology.locationOf(disk) ?? [])
+    const isPlaced = places.length === data.length + parity.length
+    if (!isPlaced || !isGoodLayout(context, topology, { m: parity.length, unit, copies }, places)) return
+    const found = await Promise.all(data.map(({ id, disk }) => this.#lookUp(disk, [id])))
+    if (found.flat().length < data.length) return
+    const { zone: zones, machine: machines, node: nodes } = topology.members.count
+    const reply = await context.propose({
+      kind: 'refillStripe',
+      ...stripe,
+      byDisk: unit === 'disk',
+      zones,
+      machines,
+      nodes,
+    })
+    if (!reply.ok) context.log.debug('refilled stripe refused', { reason: reply.message })
   }
 
   /** A disk that does not answer yields no replica. */

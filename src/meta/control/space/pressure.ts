@@ -85,6 +85,7 @@ export class SpacePressure {
   readonly #reported = new Map<DiskNumber, { liveBytes: number; activeMs: number }>()
   /** The claims that writers have asked to yield since the last pass. */
   readonly #demands = new Set<YieldingClaim>()
+  #stripeWaits = false
   #isConverting = false
 
   constructor(context: LeaderContext, parts: PressureParts) {
@@ -123,6 +124,16 @@ export class SpacePressure {
   async demand(isBlocked: boolean): Promise<void> {
     this.#demands.add('backup')
     if (isBlocked) this.#demands.add('download')
+    await this.#answer()
+  }
+
+  /** Full disks keep a writer from a stripe. Undo yields to it as to a conversion, and no backup does. */
+  demandForStripe(): Promise<void> {
+    this.#stripeWaits = true
+    return this.#answer()
+  }
+
+  async #answer(): Promise<void> {
     if (await this.#context.within(answerMs, this.#passes.run())) return
     for (const disk of this.#parts.topology.disks.values()) disk.expectsRoom = disk.isShort
   }
@@ -165,6 +176,8 @@ export class SpacePressure {
     const takesRecent = isLastCopy || putFails
     if (repairLacksSpace) this.#demands.add('backup')
     const demanded = (['backup', 'download'] as const).filter((claim) => this.#demands.delete(claim))
+    const stripeWaits = this.#stripeWaits
+    this.#stripeWaits = false
     const rooms = this.#rooms()
     this.#isConverting = rooms.size > 0 && this.#parts.hurryConversion()
     if (rooms.size > 0) {
@@ -172,7 +185,7 @@ export class SpacePressure {
       await this.#release('grace', rooms)
       if (!context.deletesHeld) await this.#countExpiring('grace', rooms, fromMs)
       const needsHeadroom = repairLacksSpace || metaLacksSpace
-      if (needsHeadroom || demanded.length > 0 || this.#parts.conversionWaits()) {
+      if (needsHeadroom || demanded.length > 0 || stripeWaits || this.#parts.conversionWaits()) {
         const upTo = needsHeadroom ? 'grace' : 'backup'
         // A disk that still has room keeps its spare replicas. The last ones would otherwise end up on the full disk.
         const full = new Map([...rooms].filter(([, room]) => metaLacksSpace || lackingBytes('backup', room) > 0))

@@ -8,6 +8,7 @@ import type { Topology } from '../nodes/topology.ts'
 import { type DiskView, isWritable, type NodeView } from '../nodes/views.ts'
 import { expectsRoom, hasRoom, lacksRoomForFloors, replicasAmong } from '../placement/write-capacity.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { chooseStripe, placeStripes } from '../placement/place-stripes.ts'
 import type { SpacePressure } from './pressure.ts'
 import { writeDomainsOf } from '../placement/place-chunks.ts'
 
@@ -72,6 +73,41 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   }
 }
 
+/**
+ * Replicas take twice the room of a stripe. So a writer waits for a stripe's room, unless disks with ample space can take
+ * its replicas. A claim that yields only to a put that lacks replicas does not yield to a stripe alone.
+ */
+export async function placeStripesOrWait(
+  leader: Placer,
+  request: holdfast.v1.PlaceRequest,
+  stripe: holdfast.v1.StripeScheme,
+): Promise<Reply> {
+  const { context, topology, pressure } = leader
+  const { data: k, parity: m } = stripe
+  const writable = (): DiskView[] =>
+    [...topology.disks.values()].filter((disk) => isWritable(disk, topology.nodeOf(disk.number)))
+  const place = (): Reply => ({
+    ...placeStripes(context, topology, request, stripe),
+    isShortOfSpace: [...topology.disks.values()].some(({ isShort }) => isShort),
+    roomBytes: shareOf(leader, (k + m) / k),
+  })
+  const reply = place()
+  if (reply.isShortOfSpace !== true || (reply.placements?.length ?? 0) > 0) return reply
+  const fitsOn = (takes: (disk: DiskView) => boolean): boolean => {
+    const disks = writable().filter((disk) => disk.healthy && takes(disk))
+    const places = disks.flatMap(({ number }) => topology.locationOf(number) ?? [])
+    return chooseStripe(context, topology, request, { k, m }, places).length > 0
+  }
+  const isOpen = ({ number, weight }: DiskView): boolean => weight > 0 && !request.exclude.includes(number)
+  const ample = writable().filter(({ isShort }) => !isShort)
+  if (replicasAmong(topology, ample) >= request.copies || !fitsOn((disk) => isOpen(disk) || disk.isShort)) return reply
+  await pressure.demandForStripe()
+  const needed = majority(Math.max(1, request.copies))
+  const replicasWait = await awaitsRoom(topology, pressure, needed)
+  const reclaiming = Number(fitsOn((disk) => isOpen(disk) || disk.expectsRoom))
+  return { ...place(), reclaiming, full: Number(replicasWait) }
+}
+
 /** True if full disks would cost a chunk one of `wanted` replicas now, and waiting would help. */
 export async function awaitsRoom(
   topology: Topology,
@@ -91,15 +127,19 @@ export async function awaitsRoom(
   return replicasWith(isOpen) < replicasWith((disk, node) => isOpen(disk, node) || expectsRoom(disk, node))
 }
 
-/** One writer's share of the bytes that fit once the reclamation in progress has ended. At least 1. */
-function roomOf({ topology, leases }: Placer, { copies, have, exclude }: Request): number {
+function roomOf(leader: Placer, { copies, have, exclude }: Request): number {
   // A request for a replacement does not name the chunk's replication factor.
-  const replicas = topology.limited(Math.max(copies || 1, have?.length || exclude?.length ? copiesDefault : 1))
+  const replicas = Math.max(copies || 1, have?.length || exclude?.length ? copiesDefault : 1)
+  return shareOf(leader, leader.topology.limited(replicas))
+}
+
+/** One writer's share of the bytes that fit once the reclamation in progress has ended, if each takes `cost`. At least 1. */
+function shareOf({ topology, leases }: Placer, cost: number): number {
   let bytes = 0
   for (const disk of topology.disks.values()) {
     if (!isWritable(disk, topology.nodeOf(disk.number))) continue
     const sharedBytes = disk.freeForNewBytes + disk.comingBytes - limits.chunkBytesMax
     bytes += Math.max(0, disk.compactableBytes + sharedBytes / topology.filesystems.groupOf(disk).length)
   }
-  return Math.max(1, Math.round(bytes / replicas / Math.max(1, leases.openCount)))
+  return Math.max(1, Math.round(bytes / cost / Math.max(1, leases.openCount)))
 }

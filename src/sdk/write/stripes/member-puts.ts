@@ -44,7 +44,8 @@ export class MemberPuts {
   /** Rejects with the last failure if no disk takes the member. */
   async store(position: number, fields: PutFields, bytes: Uint8Array): Promise<SignedAck> {
     const { env, writes, placements } = this.#deps
-    for (let spares = 0; ; spares++) {
+    let refusedMs: number | undefined
+    for (let spares = 0; ; ) {
       const target = this.#targets[position] as Target
       try {
         return await this.#put(new MemberPut(this.#deps, target, fields, bytes, this.#signal))
@@ -53,13 +54,24 @@ export class MemberPuts {
         throwIfAborted(this.#signal)
         const { code, message } = asStoreError(error, 'store a member of a stripe')
         env.log.debug('chunk target failed', { node: target.node, disk: target.disk, code, reason: message })
-        writes.avoid(target.disk)
-        this.failed.push(target)
+        // A full disk still serves reads, and the leader knows when it has room again.
+        const full =
+          code === 'NO_SPACE' ? { disk: target.disk, sinceMs: (refusedMs ??= env.clock.monotonicMs()) } : undefined
+        if (full === undefined) {
+          writes.avoid(target.disk)
+          this.failed.push(target)
+        }
         const [others, failed] = [this.#targets.toSpliced(position, 1), this.failed.map(({ disk }) => disk)]
         const spare =
-          spares < sparesMax ? await placements.stripes.spare(this.#kind, others, failed, this.#signal) : undefined
+          spares < sparesMax
+            ? await placements.stripes.spare(this.#kind, others, failed, this.#signal, full)
+            : undefined
         // Another member may have taken it meanwhile.
-        if (spare === undefined || this.#targets.some(({ disk }) => disk === spare.disk)) throw error
+        if (spare === undefined || this.#targets.some(({ disk }, at) => at !== position && disk === spare.disk)) {
+          writes.avoid(target.disk)
+          throw error
+        }
+        if (spare.disk !== target.disk) spares++
         this.#targets[position] = spare
       }
     }
@@ -72,6 +84,7 @@ export class MemberPuts {
     try {
       const ack = await put.done
       this.#acks++
+      this.#deps.placements.space.stored()
       this.#longestMs = Math.max(this.#longestMs, clock.monotonicMs() - put.askedMs)
       return ack
     } finally {
@@ -91,13 +104,16 @@ export class MemberPuts {
   }
 
   #isLate({ target, askedMs, isMoving }: MemberPut): boolean {
-    const { env, writes, relay } = this.#deps
+    const { env, writes, relay, placements } = this.#deps
+    // Between sites, a member may queue for the rate or the link for any time. The stream's own timeouts end a hang.
+    if (relay !== undefined) return false
     const allowedMs = allowanceMs(env.clock)
     const hasEnough = this.#acks >= this.#targets.length - this.#kind.m
     const tookMs = env.clock.monotonicMs() - askedMs
     if (hasEnough && tookMs > movingMinMs + movingFactor * this.#longestMs + allowedMs) return true
-    // Between sites, a node does not report the bytes that arrive.
-    if (isMoving || relay !== undefined) return false
-    return writes.silenceMs(target.disk, askedMs) > allowedMs + (this.#acks > 0 ? silentMs.alone : silentMs.together)
+    if (isMoving) return false
+    // A full disk holds a put while it frees space.
+    const isAlone = this.#acks > 0 && !placements.space.isShort
+    return writes.silenceMs(target.disk, askedMs) > allowedMs + (isAlone ? silentMs.alone : silentMs.together)
   }
 }

@@ -40,11 +40,13 @@ export interface StripePlan {
   readonly targets: TargetSet
   readonly memberBytes: number
   readonly parityIds: readonly number[]
+  /** Of the parity, if the data has ids of another lease. */
+  readonly parityLease?: Pick<ChunkToWrite, 'lease' | 'capabilities'>
   /** The disks of the upload that could not be written or read. */
   readonly suspects: Set<number>
   readonly signal: AbortSignal
-  /** Starts the replicas of a chunk, and takes over `held` also if it rejects. */
-  readonly replicate: (chunk: ChunkToWrite, held: HeldChunk) => Promise<ChunkWrite>
+  /** Starts the replicas of a chunk, and takes over `held` also if it rejects. Without it, the caller keeps the bytes for that. */
+  readonly replicate?: (chunk: ChunkToWrite, held: HeldChunk) => Promise<ChunkWrite>
 }
 
 type Fields = Omit<ChunkToWrite, 'bytes'>
@@ -197,7 +199,8 @@ export class StripeWrite {
     const failure = asStoreError(error, 'store a stripe')
     if (!this.#scope.signal.aborted) {
       this.#deps.env.log.info('stripe is stored as replicas', { code: failure.code, reason: failure.message })
-      this.#pause(forMs)
+      // The leader knows of full disks, and replicas would fill them faster.
+      this.#pause(failure.code === 'NO_SPACE' ? 0 : forMs)
     }
     this.#giveUp(failure)
   }
@@ -221,7 +224,7 @@ export class StripeWrite {
       await Promise.all(this.#storing)
       throwIfAborted(signal)
       this.#count(this.#isProved ? 'written' : 'given-up')
-      if (this.#isProved) return
+      if (this.#isProved || this.#plan.replicate === undefined) return
       for (const { disk } of this.#puts.failed) suspects.add(disk)
       await this.#replicateUnstored()
       await this.#replicateStored(signal)
@@ -238,7 +241,7 @@ export class StripeWrite {
 
   /** Stores the parity and proves it. */
   async #finish(): Promise<void> {
-    const { kind, parityIds } = this.#plan
+    const { kind, parityIds, parityLease } = this.#plan
     const data = this.data.map(({ fields, length }) => ({ ...fields, length, copies: kind.copies }))
     if (savedBytesOf(data, kind.m) <= 0) return this.#giveUp(new StoreError('CANCELLED', 'the stripe saves no space'))
     await this.#encoding
@@ -248,7 +251,11 @@ export class StripeWrite {
       const chunk = this.#parity?.finish(i, data)
       if (chunk === undefined) return this.#disproved()
       const { root, blockSums, length } = chunk
-      const member = new Member(this, { ...(this.data[0] as Member).fields, id, root, blockSums }, length)
+      const member = new Member(
+        this,
+        { ...(this.data[0] as Member).fields, ...parityLease, id, root, blockSums },
+        length,
+      )
       this.#parityMembers.push(member)
       this.#storing.push(this.#store(member, this.#k + i, chunk.bytes, parityBytes))
     }
@@ -275,7 +282,7 @@ export class StripeWrite {
       const { unstored } = member
       member.unstored = undefined
       if (unstored === undefined) continue
-      member.replicas = await this.#plan.replicate({ ...member.fields, bytes: unstored.bytes }, unstored.held)
+      member.replicas = await this.#plan.replicate?.({ ...member.fields, bytes: unstored.bytes }, unstored.held)
     }
     for (const { replicas } of this.data) await replicas?.met
   }
@@ -296,7 +303,7 @@ export class StripeWrite {
           throw error
         },
       )
-      member.replicas = await this.#plan.replicate({ ...member.fields, bytes }, held)
+      member.replicas = await this.#plan.replicate?.({ ...member.fields, bytes }, held)
     }
     for (const { replicas } of missing) await replicas?.met
     return missing.length

@@ -13,7 +13,7 @@ export type PageEntry = ChunkWrite | Member
 
 export type WrittenStripe = holdfast.v1.WrittenStripe.$Properties
 
-interface UploadParts extends Pick<StripePlan, 'signal' | 'replicate'> {
+interface UploadParts extends Required<Pick<StripePlan, 'signal' | 'replicate'>> {
   readonly copies: number
   readonly lease: LeaseUse
   readonly memory: ParityMemory

@@ -39,3 +39,8 @@ export async function* streamOf(
   }
   await before(bytes.length)
 }
+
+/** The data in all stripes. */
+export async function codedBytesOf(cluster: StripeCluster): Promise<number> {
+  return (await cluster.stripes()).flatMap(({ record }) => record.data).reduce((sum, { length }) => sum + length, 0)
+}

@@ -92,8 +92,8 @@ describe('test/COVERAGE.md: the map of the scenarios', () => {
   })
 
   it('has tests for each rule of erasure coding', () => {
-    const rules = sectionOf('The erasure coding rules', 17).match(/^\| erasure rule \d+ /gm)
-    expect(rules).to.deep.equal(Array.from({ length: 17 }, (_, i) => `| erasure rule ${i + 1} `))
+    const rules = sectionOf('The erasure coding rules', 22).match(/^\| erasure rule \d+ /gm)
+    expect(rules).to.deep.equal(Array.from({ length: 22 }, (_, i) => `| erasure rule ${i + 1} `))
   })
 
   it('has tests for each rule of the archive', () => {

@@ -118,7 +118,9 @@ describe('long: one object that takes 90 % of the space for stripes', () => {
         const bytes = c.content(Math.ceil(0.9 * (await usable())))
         expect(bytes.length, 'beside what fits as replicas').to.be.above(1.7 * (await space()).bytes)
         await write(store, bytes)
-        expect(await codedBytesOf(c)).to.be.at.least(bytes.length - 4 * MiB)
+        // A long body of unknown size may end within a stripe, whose chunks then get replicas.
+        const tailBytes = way.includes('unknown') ? 16 * MiB : 4 * MiB
+        expect(await codedBytesOf(c)).to.be.at.least(bytes.length - tailBytes)
         await store.delete(bucket, 'large')
         await write(store, bytes)
         c.node('s1').crash()

@@ -43,8 +43,8 @@ export const erasureWritten: readonly Mutant[] = [
     'false',
   ]),
   mutant('erasure rule 19: a writer cannot decode a lost member', 'sdk/write/stripes/recover.js', writes, [
-    'likely.length < k',
-    'true',
+    'others.length >= k',
+    'false',
   ]),
   mutant(
     'erasure rule 19: a put waits for a hung disk',

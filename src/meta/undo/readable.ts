@@ -10,6 +10,7 @@ import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
 import { undoVersion } from '../../model/objects/undo.ts'
+import type { ReplicaState } from '../../model/states.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps } from '../rpc/deps.ts'
@@ -22,21 +23,25 @@ const chunksAtOnce = 4
 const plannedChunksMax = 16_384
 const versionsPerTurn = 64
 
-function isReadable({ control, machine }: HandlerDeps, chunk: ChunkRecord | undefined): boolean {
+type States = readonly ReplicaState[]
+/** A disk that has just returned has not been checked, but its replicas are not lost either. */
+const mayExist: States = ['current', 'stale']
+
+function isReadable({ control, machine }: HandlerDeps, chunk: ChunkRecord | undefined, states: States): boolean {
   const hasReplica = (one: ChunkRecord | undefined): boolean =>
-    one?.replicas.some(({ disk, state }) => control.replicaState(disk, state) === 'current') === true
+    one?.replicas.some(({ disk, state }) => states.includes(control.replicaState(disk, state))) === true
   if (hasReplica(chunk) || chunk?.awaitsRefill === true) return true
   const stripe = readStripe(machine.points.records, chunk?.stripe)
   return stripe !== undefined && stripe.members.filter((member) => hasReplica(member.chunk)).length >= stripe.k
 }
 
-async function hasAllChunks(deps: HandlerDeps, object: ObjectRecord, caller: Caller): Promise<boolean> {
+async function hasAllChunks(deps: HandlerDeps, object: ObjectRecord, caller: Caller, states: States): Promise<boolean> {
   const { points, queries } = deps.machine
   for (let page = 0; page * limits.pageChunksMax < object.chunks; page++) {
     caller.check()
     const ids = (points.page(object.manifest, page) ?? (await queries.page(object.manifest, page)))?.map(({ id }) => id)
     const chunks = ids && (ids.length <= chunksAtOnce ? ids.map((id) => points.chunk(id)) : await queries.chunks(ids))
-    if (chunks?.every((chunk) => isReadable(deps, chunk)) !== true) return false
+    if (chunks?.every((chunk) => isReadable(deps, chunk, states)) !== true) return false
   }
   return true
 }
@@ -47,10 +52,15 @@ export async function requireReadable(deps: HandlerDeps, copy: holdfast.v1.CopyO
   await caller.wait(deps.control.loadedLeader())
   const object = findKept(deps.machine.points.records, copy.fromBucket, copy.fromKey, copy.fromVersionId)?.object
   // `apply` refuses a version that is gone.
-  if (object === undefined || (await hasAllChunks(deps, object, caller))) return
+  if (object === undefined || (await hasAllChunks(deps, object, caller, ['current']))) return
+  const name = `the kept version of ${quote(`${copy.fromBucket}/${copy.fromKey}`)}`
+  if (await hasAllChunks(deps, object, caller, mayExist)) {
+    // A client waits after this code. After UNAVAILABLE it would look for another leader.
+    const options = { outcome: 'definite', details: { retryAfterMs: 500 } } as const
+    throw new StoreError('OVERLOADED', `${name} is on a disk that is still being checked: repeat this later`, options)
+  }
   const advice = 'repeat this when all disks are up and checked, or get it from an archive'
-  const problem = `the kept version of ${quote(`${copy.fromBucket}/${copy.fromKey}`)} has a chunk without a replica`
-  throw new StoreError('DATA_LOST', `${problem}: ${advice}`, { outcome: 'definite' })
+  throw new StoreError('DATA_LOST', `${name} has a chunk without a replica: ${advice}`, { outcome: 'definite' })
 }
 
 /** For a plan: the positions of the listed kept versions of that time that a restore would refuse. */
@@ -69,7 +79,7 @@ export async function findUnreadable(
     const object = findKept(deps.machine.points.records, bucket, key ?? '', versionId ?? '')?.object
     if (object === undefined || object.chunks > budget) continue
     budget -= object.chunks
-    if (!(await hasAllChunks(deps, object, caller))) found.push(position)
+    if (!(await hasAllChunks(deps, object, caller, mayExist))) found.push(position)
     if (++checked % versionsPerTurn === 0) await context.turn()
   }
   return found

@@ -77,7 +77,7 @@ export const undo: readonly Mutant[] = [
     'false',
   ]),
   mutant('undo rule 6: an unreadable version is restored', 'meta/undo/readable.js', leader, [
-    'isReadable(deps, chunk)',
+    'isReadable(deps, chunk, states)',
     'true',
   ]),
   mutant('undo rule 7: a rotation skips kept versions', 'core/meta/keys/sealed-records.js', sim, ["'~r'", "'~z'"]),

@@ -29,9 +29,13 @@ export async function findFamily(
 }
 
 /** The volumes that undo keeps, without those that were brought back. A new volume of the same name hides none. */
-export async function findRemoved(volumes: Volumes, limits: CallLimits): Promise<VolumeEntry[]> {
+export async function findRemoved(
+  volumes: Volumes,
+  limits: CallLimits,
+  listed?: readonly VolumeEntry[],
+): Promise<VolumeEntry[]> {
   const kept = await volumes.expiring({ ...limits, kind: 'removed' })
-  const present = kept.length === 0 ? [] : await volumes.list(limits)
+  const present = kept.length === 0 ? [] : (listed ?? (await volumes.list(limits)))
   const back = new Set(
     present.flatMap(({ name, state, source }) => (state === 'ready' && source?.startsWith(`${name}@`) ? source : [])),
   )

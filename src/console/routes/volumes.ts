@@ -18,10 +18,11 @@ const volumesMax = 1000
 export async function listVolumes(store: Store, input: Input, limits: CallLimits): Promise<VolumesPage> {
   const name = input.optional('name')
   const { volumes } = store
+  const all = name === '' ? await volumes.list(limits) : undefined
   const { own, expiring } =
-    name === ''
-      ? { own: await volumes.list(limits), expiring: await findRemoved(volumes, limits) }
-      : await findFamily(volumes, name, limits)
+    all === undefined
+      ? await findFamily(volumes, name, limits)
+      : { own: all, expiring: await findRemoved(volumes, limits, all) }
   const newest = expiring.toSorted((a, b) => b.createdMs - a.createdMs).slice(0, volumesMax)
   return { volumes: own.slice(0, volumesMax), total: own.length, expiring: newest, nowMs: Date.now() }
 }

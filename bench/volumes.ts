@@ -191,7 +191,11 @@ async function subjectOf(name: Subject['name'], holdfast: Holdfast): Promise<Sub
 function relayed(subject: Subject & { gateway: Gateway }): Subject {
   const run: Subject['run'] = async (fio) => {
     const relay = await startRelay(subject.gateway, 'bench', `${subject.gateway.socket}.relay`)
-    return fio(relay.target).finally(() => relay.stop())
+    try {
+      return await fio(relay.target)
+    } finally {
+      await relay.stop()
+    }
   }
   return { ...subject, name: 'qemu-nbd', run }
 }

@@ -71,7 +71,7 @@ export function planPut(disks: Disks, begin: PutBegin): PutPlan {
 }
 
 /** Makes the put return the signature of its first `signedBytes`. */
-export function withSignature(plan: PutPlan, kernel: ErasureKernel, signedBytes: number): PutPlan {
+export function withSignature(plan: PutPlan, kernel: ErasureKernel, signedBytes = 0): PutPlan {
   if (safeCounter(signedBytes, 'signed_bytes', plan.request.length) === 0) return plan
   const sign = (bytes: Uint8Array): Uint8Array => {
     if (givesKnownAnswer(kernel)) return signatureOf(kernel, bytes.subarray(0, signedBytes))

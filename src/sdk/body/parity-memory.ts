@@ -1,7 +1,7 @@
 /**
  * Bounds the parity of a client's unfinished stripes.
  *
- * A stripe that needs more of its body holds its parity for as long as that body stalls, so nobody waits for such memory.
+ * A stripe that needs more of its body holds its parity for as long as that body stalls, so no put waits for such memory.
  * A stripe whose bytes are all in hand ends soon, and has memory of its own that is worth a wait.
  */
 

@@ -315,8 +315,10 @@ function store(tx: Transaction, body: Storing, planned: Planned, position: numbe
     )
     if (imported !== undefined)
       return { written: importVersion(tx, slot, imported, { ...record, attributes }), durable }
+    const coded = options.coded?.stripes.reduce((sum, { count }) => sum + count, 0)
+    const isCoded = operation.stagedPages === 0 && coded === record.chunks
     return {
-      written: putCurrent(tx, slot, attributes === undefined ? record : merged(record, { attributes })),
+      written: putCurrent(tx, slot, attributes === undefined ? record : merged(record, { attributes }), isCoded),
       durable,
     }
   }

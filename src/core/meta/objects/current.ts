@@ -153,10 +153,10 @@ export function checkEncrypted(
 }
 
 /** Makes `record` the current version, with the bucket's default retention unless it has one. */
-export function putCurrent(tx: Transaction, slot: KeySlot, record: ObjectRecord): Written {
+export function putCurrent(tx: Transaction, slot: KeySlot, record: ObjectRecord, isCoded = false): Written {
   const retention = record.attributes?.retention === undefined ? defaultRetention(tx, slot.settings) : undefined
   const made = retention === undefined ? record : { ...record, attributes: { ...record.attributes, retention } }
-  const { stored, destroyed } = addVersion(tx, slot, withEnforcedOwner(tx, slot, made), false)
+  const { stored, destroyed } = addVersion(tx, slot, withEnforcedOwner(tx, slot, made), false, isCoded)
   return { object: committedObject(slot, stored, false), facts: factsOf(slot, stored), destroyed }
 }
 

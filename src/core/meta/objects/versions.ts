@@ -196,13 +196,15 @@ export function latestSequence(tx: Transaction, { bucket, key, settings, current
 
 /**
  * Writes a new version or delete marker on top of the key's versions. Returns it as stored, and the version that it
- * destroyed. The caller releases that one's manifest. A refusal comes before any write.
+ * destroyed. The caller releases that one's manifest. A refusal comes before any write. `isCoded`: all its chunks are in
+ * stripes, so the converter has no work.
  */
 export function addVersion(
   tx: Transaction,
   slot: KeySlot,
   made: ObjectRecord,
   isMarker: boolean,
+  isCoded = false,
 ): { readonly stored: ObjectRecord; readonly destroyed: ObjectRecord | undefined } {
   const { bucket, key, settings, current } = slot
   if (current === undefined) checkNewKey(bucket.name, settings, key)
@@ -228,7 +230,7 @@ export function addVersion(
   noteDisplaced(tx, slot, isMarker)
   if (isCounted(tx, slot)) count(bucket, destroyed, stored)
   countWriters(tx, destroyed, stored)
-  queueForErasure(tx, bucket.before.number, key, destroyed, stored)
+  queueForErasure(tx, bucket.before.number, key, destroyed, isCoded ? undefined : stored)
   return { stored, destroyed }
 }
 

@@ -1,6 +1,7 @@
 /** Commits and staged pages with stripes, on the in-memory state machine. A forged one changes nothing (erasure rule 18). */
 
 import { expect } from 'chai'
+import { conversionKeys, conversionRecord } from '../../../../src/core/meta/conversion/schema.ts'
 import type { CommittedChunk } from '../../../../src/core/meta/schema/commands.ts'
 import type { WrittenStripes } from '../../../../src/core/meta/stripes/schema.ts'
 import type { ErrorCode } from '../../../../src/model/errors.ts'
@@ -205,6 +206,22 @@ for (const [name, how] of [
     }
   })
 }
+
+describe('a committed object with stripes', () => {
+  it('enters the conversion queue only if it has a chunk outside them', () => {
+    const writer = new Writer()
+    const { world } = writer
+    const bucket = world.bucket()!.number
+    const queued = () => world.get(conversionKeys.bucket(bucket), conversionRecord)?.objects
+    world.ok({ kind: 'openConversion', bucket })
+    world.ok(writer.commit(writer.page()))
+    expect(queued()).to.equal(1)
+    const page = writer.page()
+    world.ok(writer.commit({ ...page, chunks: page.chunks.slice(0, 4) }))
+    expect(queued()).to.equal(0)
+    checkInvariants(world)
+  })
+})
 
 describe('a staged stripe', () => {
   it('keeps its members when its page is staged again, and goes with its upload', () => {

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { median, nowMs, pause, say } from '../lib/figures.ts'
 import { region } from '../peers/s3-store.ts'
 import { Client, type StoredObject } from '../s3/client.ts'
-import type { Plan, Row } from './measure.ts'
+import type { Plan, Row } from './plan.ts'
 import { type ComparedStore, cpuOfStore } from './stores.ts'
 
 const pieceBytes = 128 << 20

@@ -5,7 +5,7 @@ import { Client, keyOf } from '../s3/client.ts'
 import { newPayload } from '../s3/payload.ts'
 import { Signer } from '../s3/signer.ts'
 import { counters, figures } from './links.ts'
-import type { Plan, Row } from './measure.ts'
+import type { Plan, Row } from './plan.ts'
 import { type ComparedStore, cpuOfStore } from './stores.ts'
 
 const bucket = 'coded'

@@ -4,7 +4,7 @@ import { median, nowMs, say } from '../lib/figures.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { Client, keyOf, type StoredObject } from '../s3/client.ts'
 import { Signer } from '../s3/signer.ts'
-import type { Plan, Row } from './measure.ts'
+import type { Plan, Row } from './plan.ts'
 import { cpuOfStore } from './stores.ts'
 
 const listedKeys = 100_000

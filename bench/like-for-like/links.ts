@@ -5,7 +5,7 @@ import { median, nowMs, pause, say } from '../lib/figures.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { bucketPath, Client, newObject } from '../s3/client.ts'
 import { bytesSentBy, limitLink } from './hosts.ts'
-import type { Plan, Row } from './measure.ts'
+import type { Plan, Row } from './plan.ts'
 import type { ComparedStore } from './stores.ts'
 
 const objectBytes = 8 << 20

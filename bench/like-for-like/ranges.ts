@@ -4,7 +4,7 @@ import { median } from '../lib/figures.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { loopOver } from '../s3/cells.ts'
 import { Client, newObject, type StoredObject } from '../s3/client.ts'
-import type { Plan, Row } from './measure.ts'
+import type { Plan, Row } from './plan.ts'
 import { cpuOfStore } from './stores.ts'
 
 const [rangeBytes, partBytes, GiB] = [4 << 10, 8 << 20, 2 ** 30]

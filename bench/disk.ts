@@ -1,7 +1,7 @@
 /**
  * Disk engine puts and reads, compared with plain files that do the same I/O in the same directory.
  *
- * Usage: npm run bench -- disk [--part large,medium,small,read,amplification] [--rounds 5] [--mib 1024] [--dir DIR]
+ * Usage: npm run bench -- disk [--part large,medium,small,read,amplification,flushes] [--rounds 5] [--mib 1024] [--dir DIR]
  * Figures are medians of the rounds. Only the ratios are comparable between machines. The engine writes into recycled
  * extents, because the oldest chunks are deleted as new ones arrive. Results go to bench/results/.
  */
@@ -23,10 +23,11 @@ import {
   readChunk,
   receiveChunk,
 } from './disk/engine.ts'
+import { flushesForEachPut } from './disk/flushes.ts'
 import { circumstances, median, pause, rounded, say, writeResults } from './lib/figures.ts'
 import { wordsOf } from './lib/words.ts'
 
-const partsKnown = ['large', 'medium', 'small', 'read', 'amplification']
+const partsKnown = ['large', 'medium', 'small', 'read', 'amplification', 'flushes']
 const KiB = 1024
 const MiB = 1024 * KiB
 const extentBytes = 128 * MiB
@@ -369,7 +370,7 @@ async function main(): Promise<void> {
   }
 }
 
-/** Each of the three uses its own disk, because background compaction would add reads and writes. */
+/** Each part uses its own disk, because background compaction would add reads and writes. */
 async function measure(plan: Plan): Promise<void> {
   const results: Record<string, unknown> = {}
   if (plan.parts.has('amplification')) {
@@ -379,6 +380,11 @@ async function measure(plan: Plan): Promise<void> {
       `4 MiB chunks, a fifth deleted: ${writtenPerStored} written for each byte, ${backPerDeleted} back for each deleted`,
     )
     results['amplification'] = figures
+  }
+  if (plan.parts.has('flushes')) {
+    const flushes = rounded(await flushesForEachPut(join(plan.directory, 'flushes')), 2)
+    say(`lone puts of 4 KiB: ${flushes} device flushes for each`)
+    results['flushes'] = flushes
   }
   const options = { extentBytes, reserveBytes: 64 * MiB }
   const bench = await openBenchDisk(join(plan.directory, 'puts'), options)

@@ -33,6 +33,7 @@ import { SpaceAccounting } from './index/space-accounting.ts'
 import { useOf } from './log/read-header.ts'
 import { type IndexState, loadIndex, rebuildDone, refuseInUse, requestRebuild } from './index/state.ts'
 import { cameBack, findLostExtents, hasGroups } from './recovery/lost-extents.ts'
+import { ZeroFill } from './log/zero-fill.ts'
 import { LogWriter, urgentTailBytes } from './log/writer.ts'
 import type { DiskParts } from './parts.ts'
 import { isUnreadable, TransientReadError } from './recovery/read-errors.ts'
@@ -237,6 +238,7 @@ async function assembleOver(
       clock: deps.clock,
       sum,
       packing: deps.extents.arena(groupHeadBytesMax),
+      zeroFill: new ZeroFill((bytes) => deps.extents.arena(bytes)),
       salt: deps.entropy.bytes(8),
       idleMs: idleMs ?? idleMsDefault,
       earlyBytes: earlyBytes ?? earlyBytesDefault,

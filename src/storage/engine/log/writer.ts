@@ -35,6 +35,7 @@ import {
 import type { SpaceAccounting } from '../index/space-accounting.ts'
 import { dropTail } from '../recovery/replay.ts'
 import type { DiskGate } from '../types.ts'
+import type { ZeroFill } from './zero-fill.ts'
 
 /** Space at the end of an extent reserved for tombstones, so that a full disk can still log deletes. */
 export const urgentTailBytes = 64 * 1024
@@ -100,6 +101,7 @@ export interface LogParts extends LayoutParts {
   readonly checkpointer: Checkpointer
   readonly gate: DiskGate
   readonly clock: Clock
+  readonly zeroFill: ZeroFill
   /** Quiet time after which the closing watermark is written. */
   readonly idleMs: number
   /** Size of one early write. */
@@ -319,12 +321,14 @@ export class LogWriter {
 
   /** Starts a write that needs no sync, if that is possible. It covers no earlier write, so those must all be synced. */
   #writeSynced(file: ExtentFile, writes: readonly GroupWrite[], offset: number): Promise<SyncedWrite>[] | undefined {
-    if (this.#syncing !== undefined) return undefined
-    if (file.writeSynced === undefined || this.#layout.tail.offset - offset > this.#parts.syncedWriteBytes)
-      return undefined
+    const { syncedWriteBytes, zeroFill, table } = this.#parts
+    const batchBytes = this.#layout.tail.offset - offset
+    const isLone = this.#syncing === undefined && batchBytes <= syncedWriteBytes
+    // Without preallocation, zeros could take the space that a delete needs.
+    const zeros = zeroFill.after(batchBytes, isLone && table.hasRoom ? this.roomBytes : 0)
+    if (file.writeSynced === undefined || !isLone) return undefined
     assert(this.#written.length === 0, 'every written batch is being synced')
-    const pieces = writes.map(({ bytes }) => bytes)
-    return [file.writeSynced(pieces, offset)]
+    return [file.writeSynced([...writes.map(({ bytes }) => bytes), ...zeros], offset)]
   }
 
   /** True if half of the extent is written, or the rest would hold only a few batches of this size. */

@@ -6,9 +6,22 @@
  */
 
 import { type DelayClock, observedDelayMs } from '../../base/delay/observed-delay.ts'
+import type { Message } from '../../core/raft/messages.ts'
 
 /** An election timeout spans at least this many delays: a pre-vote and a vote, there and back. */
 const delaysPerElection = 4
+
+/**
+ * The round trips that are samples of the delay. Without the vote, a new leader on a slow network would step down before
+ * its first heartbeat is answered. A pre-vote is often ignored, and its reply does not say which request it answers.
+ */
+export function isTimedRequest(message: Message): boolean {
+  return message.kind === 'vote' ? !message.pre : message.kind === 'heartbeat' && message.oneWay !== true
+}
+
+export function isTimedReply(message: Message): boolean {
+  return message.kind === 'voteReply' ? !message.pre : message.kind === 'heartbeatReply'
+}
 
 export class TimeoutPace {
   readonly #clock: DelayClock

@@ -21,6 +21,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { incarnationOnWire, type LinkIdentity, type SenderKind, classifySender } from './link-identity.ts'
 import type { PeerHistories } from './peer-histories.ts'
 import { PeerTable, type PeerInfo } from './peer-table.ts'
+import { isTimedReply, isTimedRequest } from './timeout-pace.ts'
 import { isDenial } from '../security/node-guard.ts'
 import type { Checkpoint } from '../raft/digests.ts'
 import { logFaultOf } from '../../model/members/log-faults.ts'
@@ -75,7 +76,7 @@ interface Link {
   blocked: boolean
   /** When the last frame was sent. */
   sentMs: number
-  /** When the oldest heartbeat since the peer's last reply was queued. */
+  /** When the last vote request, or else the oldest heartbeat, since the peer's last reply was queued. */
   askedMs?: number | undefined
   /** When the stream was opened. */
   openedMs: number
@@ -159,8 +160,9 @@ export class Transport {
         this.#env.metrics.count('holdfast_raft_queue_overflows_total')
         this.#handlers.onUnreachable(link.id)
       }
-      const isPing = message.kind === 'heartbeat' && message.oneWay !== true && this.sharesHistory(link.id)
-      if (isPing) link.askedMs ??= this.#env.clock.monotonicMs()
+      // A peer may have ignored the vote request of an earlier term.
+      if (message.kind === 'vote' && !message.pre) link.askedMs = undefined
+      if (isTimedRequest(message) && this.sharesHistory(link.id)) link.askedMs ??= this.#env.clock.monotonicMs()
       link.queue.push(encoded)
       link.queueBytes += encoded.length
     }
@@ -444,7 +446,7 @@ export class Transport {
       // Only a verified member may update the status stored under its id.
       if (standing === 'member') this.#heard(frame, location, differs)
       // A member that cannot answer still sends keepalives, whose interval is no delay.
-      if (messages.some(({ kind }) => kind === 'heartbeatReply')) this.#observeAnswer(frame.from)
+      if (messages.some(isTimedReply)) this.#observeAnswer(frame.from)
       if (messages.length > 0 && !differs) this.#handlers.onMessages(messages)
     })
     stream.onEnd(() => stream.end())

@@ -90,6 +90,11 @@ describe('sim: claims', function () {
     })
   }
 
+  it('replaces both dead disks of a machine, one after the other', async () => {
+    const { plan } = await new ClaimsScenario({ turns, seed: 531_088_164, chaosMs: 0, healMs: 0 }, nodeCrypto).run()
+    expect(plan).to.include('/b/disk2 dies, disk replace b:/b/disk2, disk replace b:/b/disk1')
+  })
+
   it('brings back a volume that was removed in use, while a dead disk waits for room', async () => {
     expect(await run('removed volumes', { roomMiB: 14 }, 'disk')).to.match(/; 1 tests of removed volumes$/)
   })

@@ -181,12 +181,17 @@ export class SimSupervisor implements MetaProcess {
       const { zone, name: machine } = assignment()
       const meta = memberAddresses(assignment())
       client.seeds = meta
-      const disks = this.#place.disks.filter(({ directory, isDead }) => !isDead && paths().includes(directory.path))
+      const own = this.#place.disks.filter(({ directory }) => paths().includes(directory.path))
+      const disks = own.filter(({ isDead }) => !isDead)
+      // As a real node does. The leader removes a disk that is neither open nor a fault.
+      const faults = own.flatMap(({ directory: { path }, isDead }) =>
+        isDead ? { path, reason: 'EIO: i/o error' } : [],
+      )
       const engines = await Promise.all(
         disks.map((disk) => disk.open(env, child.host, id, this.#context.tuning?.diskSizes)),
       )
       const times = { heartbeatMs: timers.health.heartbeatMs, metaSilenceMs: timers.health.suspectMs }
-      const config = { id, zone, machine, advertise, meta, ...times, acceptsEmpty: acceptsEmpty() }
+      const config = { id, zone, machine, advertise, meta, faults, ...times, acceptsEmpty: acceptsEmpty() }
       const node = createStorageNode(env, engines, config, exit)
       child.node = node
       const server = this.#context.net.listen(child.host, advertise)

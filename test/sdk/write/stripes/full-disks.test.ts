@@ -1,8 +1,10 @@
 /** Writers that encode, on disks that are nearly full. */
 
 import { expect } from 'chai'
+import { concatBytes } from '../../../../src/base/bytes.ts'
 import { assertContent } from '../../../meta/control/erasure/kit.ts'
 import { capacityBytes, diskBytes, diskSizes, onSmallDisks } from '../../../support/erasure/full.ts'
+import { failureOf } from '../../../support/outcomes.ts'
 import { bucket, type StripeCluster } from '../../../support/stripes.ts'
 import { codedBytesOf, MiB, onCoded, simdKernel } from './kit.ts'
 
@@ -44,6 +46,32 @@ describe('a writer that encodes, on full disks', () => {
         await assertContent(store, key, bytes)
         await cluster.sleep(7000)
       }
+    }),
+  )
+
+  it(
+    'refuses a part, and keeps the others, if a fault has left replicas in a large upload',
+    onCoded({ capacityBytes, diskSizes }, async (cluster) => {
+      const { uploads } = cluster.client('uploader', { chunkBytes: MiB / 4 })
+      const upload = await uploads.create(bucket, 'large')
+      const bodies = Array.from({ length: (0.875 * 4 * diskBytes) / (2 * MiB) }, () => cluster.content(2 * MiB))
+      const parts: Awaited<ReturnType<typeof uploads.putPart>>[] = []
+      const putUpTo = async (count: number): Promise<void> => {
+        for (const body of bodies.slice(parts.length, count)) {
+          parts.push(await uploads.putPart(upload, parts.length + 1, body))
+          await cluster.sleep(100)
+        }
+      }
+      cluster.node('s2').crash()
+      await putUpTo(12)
+      cluster.node('s2').start()
+      await cluster.sleep(30_000)
+      const refusal = await failureOf(putUpTo(bodies.length))
+      expect([refusal.code, refusal.outcome]).to.eql(['NO_SPACE', 'definite'])
+      await uploads.complete(upload, parts, { partBytesMin: 0 })
+      await cluster.converted()
+      expect(await codedBytesOf(cluster)).to.equal(parts.length * 2 * MiB)
+      await assertContent(cluster.store, 'large', concatBytes(bodies.slice(0, parts.length)))
     }),
   )
 

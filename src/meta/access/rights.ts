@@ -5,6 +5,7 @@ import {
   isFromMinio,
   type ObjectFacts,
   ownerOfNewBucket,
+  preparesObject,
   readsObject,
   seesBucket,
   type Subject,
@@ -219,6 +220,14 @@ export class Rights {
     const { user, policies, scope } = this.#subject
     if (scope !== undefined && !mayPutAnywhere([scope], context)) return false
     return mayPutAnywhere(policies, context) || (user !== undefined && this.shared.isBucketWriter(user.name))
+  }
+
+  /** True if the caller may put some object into the bucket. The second question covers grants to everyone, and ACLs. */
+  mayPutInto(bucket: string): boolean {
+    const action = 's3:PutObject'
+    return (
+      this.mayActUnder(action, bucket, '') || this.allows({ ...onKey(action, bucket, ''), context: preparesObject })
+    )
   }
 
   mayCreateBucket(): boolean {

@@ -116,9 +116,11 @@ function withOptions(
 async function codedPage(
   deps: HandlerDeps,
   page: StagePage,
-  { stripes, bucket, uploadId }: holdfast.v1.StagePageRequest,
+  { stripes, bucket: named, uploadId }: holdfast.v1.StagePageRequest,
   caller: Caller,
 ): Promise<{ readonly command: StagePage; readonly refusal?: StoreError | undefined }> {
+  // A stripe counts in its bucket. Another's bucket is treated as a missing one, so the answer shows nothing of it.
+  const bucket = caller.rights?.mayPutInto(named) === false ? '' : named
   const manifest = uploadId === '' ? page.commitId : hexId(uploadId, 'upload_id')
   const { coded, refusal } = await checkStripes(deps, { ...page, bucket }, stripes, caller)
   // No bucket has the number 0, and so `apply` finds no policy.

@@ -7,8 +7,11 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { connect, type Store } from '../../src/main/index.ts'
 import { type ClusterFile, clusterFilePath } from '../../src/main/local/cluster-file.ts'
+import { MetaClient } from '../../src/sdk/meta/session.ts'
+import type { holdfast } from '../../src/wire/messages.ts'
 import { startUp, stopUp } from '../support/local-cluster.ts'
-import { runCli, type Running, until } from '../support/processes.ts'
+import { failureOf } from '../support/outcomes.ts'
+import { runCli, type Running, spawnCli, until } from '../support/processes.ts'
 import { type RawReply, type RawRequest, sendRaw, signedHeaders } from '../support/s3/requests.ts'
 
 const MiB = 2 ** 20
@@ -16,8 +19,43 @@ const large = randomBytes(7 * MiB)
 const photo = large.subarray(0, 2 * MiB)
 const objects = { plain: photo, encrypted: photo, chunked: photo, multipart: large, command: photo }
 
+/** Makes the SIMD kernel flip a bit in each result. */
+const faultyKernel = `
+const { Instance } = WebAssembly
+WebAssembly.Instance = function (...args) {
+  const instance = new Instance(...args)
+  const { memory, addProduct } = instance.exports
+  if (addProduct === undefined) return instance
+  const flipping = (factor, length) => {
+    addProduct(factor, length)
+    new Uint8Array(memory.buffer)[7] ^= factor
+  }
+  return { exports: { memory, addProduct: flipping } }
+}`
+
+/** Makes a put of `writer`, but stages its stripes for `bucket` instead of committing them. Resolves to the answer. */
+async function stageFor(writer: Store, bucket: string): Promise<string> {
+  // oxlint-disable-next-line typescript/unbound-method
+  const { call } = MetaClient.prototype
+  let answer = 'no commit'
+  MetaClient.prototype.call = async function (this: MetaClient, kind, request, options) {
+    if (kind !== 'commit') return call.call(this, kind, request, options) as never
+    const { commitId, lease, operations } = request as holdfast.v1.CommitRequest
+    const { chunks, copies, write, stripes } = operations[0]!.put!
+    const page = { commitId, lease, chunks, copies, write, stripes, bucket }
+    answer = await call.call(this, 'stagePage', page, options).then(
+      () => `${stripes.length} staged`,
+      (error: Error) => error.message,
+    )
+    throw new Error('no commit is sent')
+  }
+  await failureOf(writer.put('own', 'a', photo)).finally(() => (MetaClient.prototype.call = call))
+  return answer
+}
+
 describe('real processes: coded writes', () => {
   let dir: string
+  let path: string
   let up: Running | undefined
   let file: ClusterFile
   let store: Store
@@ -45,14 +83,6 @@ describe('real processes: coded writes', () => {
     up = await startUp(dir, ['--secure', '--meta', '1', '--storage', '4', '--console', 'off'])
     file = JSON.parse(readFileSync(clusterFilePath(dir), 'utf8')) as ClusterFile
     store = await connect({ dir, securityFromEnvironment: false })
-  })
-  after(async () => {
-    await store?.close()
-    await stopUp(up)
-    rmSync(dir, { recursive: true, force: true })
-  })
-
-  it('stores stripes through S3 and the command line, and reads them without a node', async () => {
     await store.admin.defaults.set({ erasure: '2+2' })
     await s3('PUT', '')
     // The converter rests meanwhile, so each stripe is a writer's.
@@ -61,8 +91,45 @@ describe('real processes: coded writes', () => {
       'the disks can take a stripe',
       async () => (await store.erasure.status()).buckets[0]?.codesPuts === true,
     )
-    const path = join(dir, 'photo')
+    path = join(dir, 'photo')
     writeFileSync(path, photo)
+  })
+  after(async () => {
+    await store?.close()
+    await stopUp(up)
+    rmSync(dir, { recursive: true, force: true })
+  })
+
+  it('warns of a failed proof in the command line, and names its machine in the status', async () => {
+    const preload = join(dir, 'faulty.cjs')
+    writeFileSync(preload, faultyKernel)
+    const env = { NODE_OPTIONS: `--require ${preload}` }
+    const { code, stderr } = await spawnCli(['put', path, 'photos/faulty', '--dir', dir], { env }).ended
+    expect([code, stderr.includes('test the memory of this machine')], stderr).to.eql([0, true])
+    expect((await store.erasure.status()).codedBytes).to.equal(0)
+    expect((await s3('GET', 'faulty')).bytes.equals(photo)).to.equal(true)
+    const { codes } = await store.admin.status()
+    expect(codes.find((one) => one.code === 'TASK_FAILING')?.summary).to.match(
+      /"prove parity" .* the machine of the client at 127\.0\.0\.1 \(user \S+\), and then of those with the nodes \w/,
+    )
+  })
+
+  it("answers stripes for another user's bucket as those for a missing one", async () => {
+    await store.buckets.create('own')
+    const credentials = await store.access.users.add('bob')
+    await store.access.grant('bob', 'write', 'own/a')
+    const bob = await connect({ dir, credentials, securityFromEnvironment: false })
+    try {
+      const missing = await stageFor(bob, 'missing')
+      expect(missing).to.include('a stripe is not committed')
+      expect(await stageFor(bob, 'photos')).to.equal(missing)
+      expect(await stageFor(bob, 'own')).to.equal('1 staged')
+    } finally {
+      await bob.close()
+    }
+  })
+
+  it('stores stripes through S3 and the command line, and reads them without a node', async () => {
     const puts: Record<keyof typeof objects, (key: string) => Promise<unknown>> = {
       plain: (key) => s3('PUT', key, { body: photo }),
       encrypted: (key) => s3('PUT', key, { body: photo, headers: { 'x-amz-server-side-encryption': 'AES256' } }),

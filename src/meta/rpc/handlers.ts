@@ -76,6 +76,7 @@ import { createAlertCalls } from '../alerts/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { offerChunk, OverlappedReads } from './overlapped-reads.ts'
 import { stripeWidths } from './stripes/stripe-widths.ts'
+import { noteWrongParity } from './stripes/wrong-parity.ts'
 import { volumeSpace } from './volume-space.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
@@ -202,6 +203,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
       checkPlace(request)
       requireLeader(deps)
       await caller.wait(control.loadedLeader())
+      if (request.disproved.length > 0) noteWrongParity(control.leader(), request.disproved, caller)
       if (request.stripe) return caller.wait(placeStripesOrWait(control.leader(), request, request.stripe))
       return caller.wait(control.leader().space.advise(placeOrWait(control.leader(), request)))
     },
@@ -449,13 +451,13 @@ function checkPlace(request: holdfast.v1.PlaceRequest): void {
       throw new StoreError('INVALID_ARGUMENT', `field ${field} is 0: expected 1 to ${max}`)
     }
   }
-  for (const [field, list] of Object.entries({ exclude: request.exclude, have: request.have, slow: request.slow })) {
-    if (list.length > placeListMax) {
+  for (const field of ['exclude', 'have', 'slow', 'disproved'] as const) {
+    if (request[field].length > placeListMax) {
       throw new StoreError(
         'INVALID_ARGUMENT',
-        `field ${field} has ${list.length} entries: expected at most ${placeListMax}`,
+        `field ${field} has ${request[field].length} entries: expected at most ${placeListMax}`,
       )
     }
-    for (const disk of list) diskNumber(disk, field)
+    for (const disk of request[field]) diskNumber(disk, field)
   }
 }

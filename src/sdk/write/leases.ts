@@ -64,6 +64,8 @@ export interface LeaseUse {
   take(): number
   /** Ids for parity, which no upload has reserved. Undefined if the lease has too few of those. */
   takeSpare(count: number): number[] | undefined
+  /** Gives up ids that no commit will name, so that their chunks are collected before the lease ends. */
+  abandon(ids: readonly number[]): void
   /** Call between two manifest pages: the next page may come from another lease. */
   turnPage(signal: AbortSignal): Promise<void>
   /** `failed`: uncommitted chunks may have been written. */
@@ -128,6 +130,9 @@ export class Leases {
         held.reserved += count
         reserved += count
         return Array.from({ length: count }, () => use.take())
+      },
+      abandon: (abandoned: readonly number[]) => {
+        for (const one of all) this.#abandon(one, abandoned, '')
       },
       turnPage: async (pageSignal: AbortSignal) => {
         giveBack()

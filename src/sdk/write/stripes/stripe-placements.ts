@@ -116,6 +116,12 @@ export class StripePlacements {
     }
   }
 
+  /** Tells the leader that the stripe on these disks has failed its proof. It never rejects. */
+  async reportDisproved(targets: TargetSet, signal: AbortSignal): Promise<void> {
+    const request = { chunks: 1, copies: 1, chunkBytes: 1, disproved: targets.map(({ disk }) => disk) }
+    await this.#meta.call('place', request, { signal }).catch(() => undefined) // the client has logged it
+  }
+
   /** Sleeps, if the stripe may still wait for room. */
   async #waitsForRoom({ wait }: Offer, startMs: number, signal: AbortSignal): Promise<boolean> {
     const nowMs = this.#clock.monotonicMs()

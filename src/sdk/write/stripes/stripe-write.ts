@@ -10,6 +10,7 @@ import { LightSignal } from '../../../base/async/light-signal.ts'
 import { emptyBytes } from '../../../base/bytes.ts'
 import { savedBytesOf } from '../../../core/erasure/parity-layout.ts'
 import { provesParity } from '../../../core/erasure/proof.ts'
+import { wrongParity } from '../../../model/erasure/wrong-parity.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { taskOf } from '../../../ports/tasks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -29,9 +30,6 @@ import type { StripeKind } from './stripe-placements.ts'
 /** How long a client stores replicas after a failure. By then the leader knows of a disk that is away. */
 const pauseMs = { failure: 5_000, proof: 60_000 } as const
 
-/** Bad memory may spoil one stripe in a million, so later successes do not end the finding. */
-const proofTask = { failsForMs: 86_400_000 } as const
-
 export type StripeDeps = WriteDeps & RecopyDeps & HeldDeps & Pick<BodyDeps, 'tuning'>
 
 export interface StripePlan {
@@ -47,6 +45,8 @@ export interface StripePlan {
   readonly signal: AbortSignal
   /** Starts the replicas of a chunk, and takes over `held` also if it rejects. Without it, the caller keeps the bytes for that. */
   readonly replicate?: (chunk: ChunkToWrite, held: HeldChunk) => Promise<ChunkWrite>
+  /** Gets the ids of parity that was sent in vain, once the data has its replicas. */
+  readonly abandon?: (ids: readonly number[]) => void
 }
 
 type Fields = Omit<ChunkToWrite, 'bytes'>
@@ -263,17 +263,19 @@ export class StripeWrite {
     if (this.#scope.signal.aborted) return
     const signatures = [...this.data, ...this.#parityMembers].map(({ ack }) => ack?.signature ?? emptyBytes)
     this.#isProved = provesParity(this.#k, signatures)
-    if (!this.#isProved) this.#disproved()
+    if (!this.#isProved) await this.#disproved()
   }
 
-  #disproved(): void {
-    const nodes = [...new Set(this.#plan.targets.map(({ node }) => node))].join(',')
-    this.#deps.env.log.error('parity of a new stripe is wrong', { nodes })
-    const advice = `test the memory of this machine, and then of those with the nodes ${nodes}`
-    taskOf(this.#deps.env, 'prove parity', proofTask).failed(
-      `the parity of a new stripe was wrong, so the put stored replicas: ${advice}`,
-    )
+  async #disproved(): Promise<void> {
+    const { env, placements } = this.#deps
+    const { targets, signal } = this.#plan
+    const nodes = [...new Set(targets.map(({ node }) => node))]
+    const reason = wrongParity.describe('this machine', nodes)
+    env.log.error('parity of a new stripe is wrong', { nodes: nodes.join(','), reason })
+    taskOf(env, wrongParity.task, { failsForMs: wrongParity.failsForMs }).failed(reason)
     this.#fail(new StoreError('INTERNAL', 'the parity does not match the data'), pauseMs.proof)
+    // The put waits for this, because a command exits after its put.
+    if (env.tasks === undefined) await placements.stripes.reportDisproved(targets, signal)
   }
 
   /** These go first, because they hold budget that the others need, and may be sources for them. */
@@ -306,6 +308,8 @@ export class StripeWrite {
       member.replicas = await this.#plan.replicate?.({ ...member.fields, bytes }, held)
     }
     for (const { replicas } of missing) await replicas?.met
+    // An export would take this parity for the data of a put that its metadata lacks.
+    this.#plan.abandon?.(this.#parityMembers.splice(0).map(({ fields }) => fields.id))
     return missing.length
   }
 }

@@ -46,7 +46,8 @@ export class StripeWriter {
       const targets = (await this.#deps.placements.stripes.take(kind, signal))?.slice(0, width + m)
       const parityIds = targets && lease.takeSpare(m)
       if (targets === undefined || parityIds === undefined) return undefined
-      const plan = { kind, targets, memberBytes, parityIds, suspects: this.#suspects, signal, replicate }
+      const abandon = (ids: readonly number[]): void => lease.abandon(ids)
+      const plan = { kind, targets, memberBytes, parityIds, suspects: this.#suspects, signal, replicate, abandon }
       return (this.current = new StripeWrite(this.#deps, plan))
     } finally {
       if (this.current === undefined) release()

@@ -128,10 +128,12 @@ describe('a put to a bucket whose policy has no delay', () => {
   )
 
   it(
-    'stores replicas if the policy ends before the commit',
+    'stores replicas if the policy ends before the commit, and gives up its parity at once',
     onCoded({}, async (cluster) => {
       const { result } = await putDuring(cluster, 18, () => void cluster.setPolicy('off'))
       expect([result.durable, await cluster.stripes()]).to.eql([3, []])
+      // The lease is still open then.
+      await cluster.until('only the data is left', () => new Set(stored(cluster)).size === 20, 5000)
     }),
   )
 

@@ -46,6 +46,11 @@ describe('links', () => {
     expect(missing).to.deep.equal([])
   })
 
+  it('to results of benchmarks name files that exist, although Git ignores new ones', () => {
+    const names = pages.flatMap((page) => read(page).match(/[\w-]+-\d{8}T\d{4}\.json/g) ?? [])
+    expect(names.filter((name) => !existsSync(join('bench/results', name)))).to.deep.equal([])
+  })
+
   it('of health codes name a section that exists', () => {
     const targets = Object.values(healthCodes).map(({ page }) => `docs/operating/${page}`)
     expect(targets.filter((target) => !resolves(target))).to.deep.equal([])

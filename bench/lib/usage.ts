@@ -56,6 +56,32 @@ export function wakeUpsOf(pids: readonly number[]): number {
     .reduce((sum, count) => sum + count, 0)
 }
 
+function readIfRunning(path: string): string {
+  try {
+    return readFileSync(path, 'latin1')
+  } catch {
+    return ''
+  }
+}
+
+/** The CPU seconds of each running thread, by its id. A main thread has the id of its process. */
+export function threadSecondsOf(pids: readonly number[]): Map<number, number> {
+  const seconds = new Map<number, number>()
+  for (const pid of pids.filter((one) => existsSync(`/proc/${one}`))) {
+    for (const thread of readdirSync(`/proc/${pid}/task`)) {
+      const fields = readIfRunning(`/proc/${pid}/task/${thread}/stat`).split(') ').at(-1)?.split(' ') ?? []
+      // The user time and the system time, in hundredths of a second.
+      if (fields.length > 12) seconds.set(Number(thread), (Number(fields[11]) + Number(fields[12])) / 100)
+    }
+  }
+  return seconds
+}
+
+/** The gateway workers among the children of a process. */
+export function workersOf(parent: number): number[] {
+  return childrenOf(parent).filter((pid) => readIfRunning(`/proc/${pid}/cmdline`).includes('worker-program'))
+}
+
 /** Throws if a process has ended, because the sum would be too low. */
 export function mebibytesOf(pids: readonly number[], field: 'Rss' | 'Pss'): number {
   const pattern = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm')

@@ -1,6 +1,7 @@
 /**
  * One keep-alive connection for puts, gets and deletes. It shares the cores with the servers, so it writes HTTP itself and reads
  * into a shared buffer. It checks the status and length of every answer, and every byte of every get.
+ * After an answer with `Connection: close`, it connects again, as S3 clients do.
  */
 
 import { connect, type Socket } from 'node:net'
@@ -27,7 +28,8 @@ export class Connection {
   /** Signs the next request. */
   signer: Signer
   readonly #endpoint: string
-  readonly #socket: Socket
+  readonly #ca: string | undefined
+  #socket: Socket
   #exchange: Exchange | undefined
   #failure: Error | undefined
   #stallsInBody = false
@@ -35,13 +37,20 @@ export class Connection {
   constructor(signer: Signer, endpoint: string, ca?: string) {
     this.signer = signer
     this.#endpoint = endpoint
-    const [host, port] = endpoint.split(':') as [string, string]
+    this.#ca = ca
+    this.#socket = this.#connect()
+  }
+
+  #connect(): Socket {
+    const ca = this.#ca
+    const [host, port] = this.#endpoint.split(':') as [string, string]
     const onread = { buffer: readBuffer, callback: (bytes: number) => this.#read(readBuffer.subarray(0, bytes)) }
     const options = { host, port: Number(port), timeout: silenceMs, onread }
-    this.#socket = (ca === undefined ? connect(options) : connectTls({ ...options, ca })).setNoDelay()
-    this.#socket.on('error', (error) => this.#fail(error.message))
-    this.#socket.on('timeout', () => this.#fail(`the server was silent for ${silenceMs / 1000} s`))
-    this.#socket.on('close', () => this.#fail('the connection was closed'))
+    const socket = (ca === undefined ? connect(options) : connectTls({ ...options, ca })).setNoDelay()
+    const fail = (reason: string): void => void (socket === this.#socket && this.#fail(reason))
+    socket.on('error', (error) => fail(error.message))
+    socket.on('timeout', () => fail(`the server was silent for ${silenceMs / 1000} s`))
+    return socket.on('close', () => fail('the connection was closed'))
   }
 
   /** Whether the body of an answer has begun to arrive and is not complete. */
@@ -125,6 +134,10 @@ export class Connection {
     exchange.received += body.length
     if (exchange.received < exchange.expected.bytes) return !(this.#stallsInBody && this.isInBody)
     this.#exchange = undefined
+    if (/\r\nconnection: close/i.test(exchange.head)) {
+      this.#socket.destroy()
+      this.#socket = this.#connect()
+    }
     exchange.resolve(exchange.head)
     return true
   }

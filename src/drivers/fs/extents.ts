@@ -16,7 +16,7 @@ import { inodeBallast, preallocate, punch, resizeBallast, showsHoles } from './f
 import { changeNames, makeDirectory, syncDirectory } from './files.ts'
 import { fileError, isFull, systemCode } from '../../model/disks/file-errors.ts'
 import { filesystemSpace } from './filesystem-space.ts'
-import { transferBegan, transferEnded, useSpawner } from '../system/spawner.ts'
+import { transferBegan, transferEnded, transferHold, useSpawner } from '../system/spawner.ts'
 
 const alignment = 4096
 const pageBytes = 64 * 1024
@@ -42,6 +42,8 @@ function arena(size: number): Uint8Array {
 }
 
 function writeOnce(fd: number, bytes: Uint8Array, offset: number, at: number): Promise<number> {
+  const hold = transferHold()
+  if (hold !== undefined) return hold.then(() => writeOnce(fd, bytes, offset, at))
   return new Promise((resolve, reject) => {
     write(fd, bytes, at, bytes.length - at, offset + at, (error, count) => {
       transferEnded()
@@ -54,6 +56,8 @@ function writeOnce(fd: number, bytes: Uint8Array, offset: number, at: number): P
 
 /** Uses one promise per read, even in the rare case that it needs several system calls. */
 export function readAt(fd: number, into: Uint8Array, offset: number): Promise<number> {
+  const hold = transferHold()
+  if (hold !== undefined) return hold.then(() => readAt(fd, into, offset))
   return new Promise((resolve, reject) => {
     const readFrom = (at: number): void => {
       read(fd, into, at, into.length - at, offset + at, (error, count) => {
@@ -81,6 +85,8 @@ async function writeAt(fd: number, bytes: Uint8Array, offset: number): Promise<v
 
 /** One writev call. Returns the bytes written. */
 function writePieces(fd: number, pieces: readonly Uint8Array[], offset: number): Promise<number> {
+  const hold = transferHold()
+  if (hold !== undefined) return hold.then(() => writePieces(fd, pieces, offset))
   return new Promise((resolve, reject) => {
     writev(fd, pieces as Uint8Array[], offset, (error, count) => {
       transferEnded()

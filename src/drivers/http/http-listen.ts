@@ -23,6 +23,8 @@ export interface HttpUse {
   readonly requestMs?: number
   /** Replaces the host and the port. */
   readonly inherited?: InheritedPort | undefined
+  /** True: it opens no port, and its caller gives it the connections. */
+  readonly isHanded?: boolean
   /** Creates the server, for a caller that needs TLS or other options. */
   readonly create?: (options: ServerOptions, onRequest: RequestListener) => Server
 }
@@ -33,21 +35,13 @@ export interface HttpServer {
   close(): Promise<void>
 }
 
-/** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
-export async function listenHttp(
+/** Resolves to the port (for 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
+export async function bindPort(
+  server: Listener,
   host: string,
   port: number,
-  { purpose, whenTaken, connectionsMax, requestMs = requestMsDefault, create = createServer, inherited }: HttpUse,
-  onRequest: RequestListener,
-): Promise<HttpServer> {
-  // Node enforces both timeouts only when it checks its connections, by default every 30 s. Each check wakes the process.
-  const connectionsCheckingInterval = Math.ceil(requestMs / 2)
-  const server = create(
-    { requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval },
-    onRequest,
-  )
-  server.maxConnections = connectionsMax
-  if (server.listenerCount('clientError') === 0) server.on('clientError', (_error, socket) => socket.destroy())
+  { purpose, whenTaken, inherited }: Pick<HttpUse, 'purpose' | 'whenTaken' | 'inherited'>,
+): Promise<number> {
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
       const taken = error.code === 'EADDRINUSE'
@@ -62,8 +56,29 @@ export async function listenHttp(
   server.removeAllListeners('error')
   // After listening only accept errors (no file descriptors left) come here; the next connection may work again.
   server.on('error', () => undefined)
+  return (server.address() as AddressInfo).port
+}
+
+/** Listens on `host`:`port`. Throws as `bindPort` does. */
+export async function listenHttp(
+  host: string,
+  port: number,
+  use: HttpUse,
+  onRequest: RequestListener,
+): Promise<HttpServer> {
+  const { connectionsMax, requestMs = requestMsDefault, create = createServer, isHanded } = use
+  // Node enforces both timeouts only when it checks its connections, by default every 30 s. Each check wakes the process.
+  const connectionsCheckingInterval = Math.ceil(requestMs / 2)
+  const server = create(
+    { requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval },
+    onRequest,
+  )
+  server.maxConnections = connectionsMax
+  if (server.listenerCount('clientError') === 0) server.on('clientError', (_error, socket) => socket.destroy())
+  // At this event, Node starts to enforce the timeouts.
+  if (isHanded) server.emit('listening')
   return {
-    port: (server.address() as AddressInfo).port,
+    port: isHanded ? port : await bindPort(server, host, port, use),
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve())

@@ -4,7 +4,7 @@
  */
 
 import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http'
-import { createServer as createTlsServer } from 'node:https'
+import { createServer as createTlsServer, Server as TlsServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { SecureContext, TlsOptions } from 'node:tls'
@@ -34,11 +34,17 @@ export interface WebOptions extends Pick<HttpUse, 'inherited'> {
   /** Another certificate for the name that a client asks for. */
   readonly contextFor?: ((name: string) => SecureContext | undefined) | undefined
   readonly times?: BodyTimes | undefined
+  /** It opens no port, and gets its connections through `accept`. Servers with the same keys share TLS sessions. */
+  readonly handed?: { readonly ticketKeys: Buffer } | undefined
 }
 
 export interface WebServer extends HttpServer {
   /** Open connections. */
   connections(): number
+  /** Serves a connection of which nothing was read. Closes it and returns false if there are too many. */
+  accept(socket: Socket): boolean
+  /** While it is off, each connection ends after its next answer. */
+  keepAlive(isOn: boolean): void
   /** From now on, every answer carries `Connection: close`. New connections are still accepted. */
   endKeepAlive(): void
   /** The same for one second. Repeated calls also close the connections that stay idle. */
@@ -106,7 +112,7 @@ async function listen(
   host: string,
   port: number,
   handler: (exchange: Exchange) => Promise<WebAnswer | WebStream>,
-  { certificate, contextFor, times = timesDefault, inherited }: WebOptions,
+  { certificate, contextFor, times = timesDefault, inherited, handed }: WebOptions,
   audience: Audience,
 ): Promise<WebServer> {
   // Node binds an empty host to all interfaces, so --listen "$UNSET" would expose the server.
@@ -119,9 +125,10 @@ async function listen(
   const closing = new WeakMap<Socket, () => void>()
   let server: Server
   let isDraining = false
+  let keepsAlive = true
   const reusesSignals = audience.reusesSignals === true
   const shedding = new Shedding()
-  const isLast = (socket: Socket): boolean => isDraining || shedding.ends(socket)
+  const isLast = (socket: Socket): boolean => isDraining || !keepsAlive || shedding.ends(socket)
   const serving =
     (awaitsContinue: boolean): RequestListener =>
     (request, response) => {
@@ -135,6 +142,7 @@ async function listen(
     server = certificate
       ? createHttps(options, certificate, tlsOptions(audience, contextFor), audience.answerPlain)
       : createServer(options)
+    if (handed !== undefined && server instanceof TlsServer) server.setTicketKeys(handed.ticketKeys)
     server.on('connection', (socket: Duplex) => {
       sockets.add(socket)
       socket.once('close', () => sockets.delete(socket))
@@ -147,7 +155,12 @@ async function listen(
     audience.prepare?.(server, onRequest)
     return server.on('request', onRequest).on('checkContinue', serving(true))
   }
-  const listening = await listenHttp(host, port, { ...audience, create, inherited }, serving(false))
+  const listening = await listenHttp(
+    host,
+    port,
+    { ...audience, create, inherited, isHanded: handed !== undefined },
+    serving(false),
+  )
   const destroyAll = (): void => sockets.forEach((socket) => socket.destroy())
   return {
     port: listening.port,
@@ -156,6 +169,20 @@ async function listen(
       const closed = listening.close()
       destroyAll()
       await closed
+    },
+    accept: (socket) => {
+      if (sockets.size >= audience.connectionsMax) {
+        socket.destroy()
+        return false
+      }
+      // These are the settings of a connection that the server has accepted itself.
+      socket.allowHalfOpen = certificate === undefined
+      server.emit('connection', socket)
+      if (certificate === undefined) socket.resume()
+      return true
+    },
+    keepAlive: (isOn) => {
+      keepsAlive = isOn
     },
     endKeepAlive: () => {
       isDraining = true
@@ -167,6 +194,8 @@ async function listen(
       const check = setInterval(() => server.closeIdleConnections(), drainCheckMs)
       const deadline = setTimeout(destroyAll, graceMs)
       await new Promise((resolve) => server.close(resolve))
+      // The server waits only for the connections that it has accepted itself.
+      await Promise.all([...sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve))))
       clearInterval(check)
       clearTimeout(deadline)
     },
@@ -203,6 +232,8 @@ const idleMs = 120_000
 /** A copy can have two keys of 1,024 bytes, percent-encoded, besides its metadata and tags. */
 const headerBytesMax = 32 * 1024
 
+export const rawWebAdvice = ': give another --listen'
+
 /** Like `listenWeb`, for programs: it also takes older ciphers, and ignores an expectation that it does not know. */
 export function listenRawWeb(
   host: string,
@@ -215,7 +246,7 @@ export function listenRawWeb(
   return listen(host, port, handler, options, {
     purpose,
     connectionsMax,
-    whenTaken: ': give another --listen',
+    whenTaken: rawWebAdvice,
     reusesSignals: true,
     answerPlain,
     options: { keepAliveTimeout: idleMs, maxHeaderSize: headerBytesMax },

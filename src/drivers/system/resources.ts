@@ -1,4 +1,4 @@
-/** The cores and the memory that this process may use. Node.js 20 ignores a CPU quota, and the limits of parent cgroups. */
+/** The cores, the memory and the pids that this process may use. Node.js 20 ignores a CPU quota, and the limits of parent cgroups. */
 
 import { readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
@@ -52,4 +52,33 @@ export function usableResources(
     ...cgroupsOf(root, 'memory').map((dir) => Number(read(dir, 'memory.limit_in_bytes'))),
   ])
   return { cores: Math.max(1, Math.floor(cores)), memoryBytes }
+}
+
+/** What the tightest of the limits leaves. `limitOf` and `usedOf` get the directory of a cgroup. */
+function leftIn(dirs: readonly string[], limitOf: (dir: string) => number, usedOf: (dir: string) => number): number {
+  return Math.min(...dirs.map((dir) => lowest([limitOf(dir)]) - usedOf(dir)))
+}
+
+function statOf(dir: string, name: string): number {
+  return Number(new RegExp(`^${name} (\\d+)`, 'm').exec(read(dir, 'memory.stat'))?.[1] ?? 0)
+}
+
+/** What the limits of the cgroups leave now, or Infinity. A thread takes a pid. The page cache counts as free. */
+export function freeResources(root = '/'): { readonly pids: number; readonly memoryBytes: number } {
+  const unified = cgroupsOf(root, '')
+  const numberIn = (file: string) => (dir: string) => Number(read(dir, file))
+  const pids = leftIn([...unified, ...cgroupsOf(root, 'pids')], numberIn('pids.max'), numberIn('pids.current'))
+  const memoryBytes = Math.min(
+    leftIn(
+      unified,
+      (dir) => lowest([Number(read(dir, 'memory.max')), Number(read(dir, 'memory.high'))]),
+      (dir) => statOf(dir, 'anon') + statOf(dir, 'shmem'),
+    ),
+    leftIn(
+      cgroupsOf(root, 'memory'),
+      numberIn('memory.limit_in_bytes'),
+      (dir) => statOf(dir, 'total_rss') + statOf(dir, 'total_shmem'),
+    ),
+  )
+  return { pids, memoryBytes }
 }

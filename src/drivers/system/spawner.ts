@@ -3,12 +3,14 @@
  *
  * open(2) forbids fork(2) while O_DIRECT I/O on private memory is in flight: the data can be corrupted. Node starts every child
  * with fork. So a process starts one small helper, the spawner, before its first direct I/O, and the spawner starts all later
- * children. Disk I/O never waits for a child.
+ * children. Disk I/O never waits for such a child.
  *
  * The spawner is a Node process of 40 MiB that is rarely needed. A shell therefore stays in its place, and runs it only
  * while there are requests.
  *
- * Invariant: this process forks only while no transfer is in flight. After `useSpawner`, it forks only to start that shell.
+ * A gateway worker needs a channel to this process, so the spawner cannot start it. It is forked between two transfers.
+ *
+ * Invariant: this process forks only while no transfer is in flight.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -21,6 +23,9 @@ import type { SpawnerOrder, SpawnerReply } from './spawner-program.ts'
 const replaceMs = 5000
 /** The spawner ends after this time without requests. */
 const idleMs = 5000
+/** How long a fork waits for a moment without transfers, and then how long it holds new transfers back to get one. */
+const forkWaitMs = 1000
+const holdMs = 500
 /** Runs the spawner for each line of input, and prints a line when it has ended. If the spawner dies, so does the shell. */
 const launcherScript = 'trap : TERM; while read -r line; do "$@" </dev/null >/dev/null || exit; echo; done'
 
@@ -40,6 +45,9 @@ let transfers = 0
 let lastId = 0
 /** The requests that the spawner runs, or that wait for it. */
 const pending = new Map<number, Pending>()
+/** The forks that wait for a moment without transfers. */
+const forks = new Set<() => void>()
+let hold: Promise<void> | undefined
 
 function send(order: SpawnerOrder): void {
   // The send fails only when the spawner is gone, and 'disconnect' reports that.
@@ -119,6 +127,11 @@ function startLauncher(): void {
   runPending()
 }
 
+/** One at a time, because each fork blocks this thread. */
+function runNextFork(): void {
+  if (transfers === 0 && forks.size > 0) [...forks][0]?.()
+}
+
 /** Call before the first direct I/O. From then on the spawner starts this process's children. */
 export function useSpawner(): void {
   isUsed = true
@@ -132,7 +145,53 @@ export function transferBegan(): void {
 
 /** Call when a read or write announced by `transferBegan` has returned. */
 export function transferEnded(): void {
-  if (--transfers === 0 && launcher === undefined && pending.size > 0) startLauncher()
+  if (--transfers > 0) return
+  if (launcher === undefined && pending.size > 0) startLauncher()
+  runNextFork()
+}
+
+/** Defined while a new transfer should wait, until the promise resolves. */
+export function transferHold(): Promise<void> | undefined {
+  return hold
+}
+
+/**
+ * Calls `fork` at a moment without transfers. Busy disks may leave none, so new transfers then wait briefly, unless
+ * `mayHold` says that a disk hangs. Rejects if there was no such moment, or if `fork` throws.
+ */
+export function betweenTransfers(fork: () => void, mayHold: () => boolean): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let release = (): void => undefined
+    const finish = (settle: () => void): void => {
+      forks.delete(run)
+      clearTimeout(timer)
+      settle()
+      release()
+    }
+    const giveUp = (): void => finish(() => reject(new Error('disk I/O left no moment to start a process')))
+    const run = (): void => {
+      try {
+        fork()
+        finish(resolve)
+      } catch (error) {
+        finish(() => reject(error))
+      }
+      setImmediate(runNextFork)
+    }
+    let timer = setTimeout(() => {
+      if (!mayHold()) return giveUp()
+      timer = setTimeout(giveUp, holdMs)
+      const own = new Promise<void>((done) => {
+        release = () => {
+          if (hold === own) hold = undefined
+          done()
+        }
+      })
+      hold = own
+    }, forkWaitMs)
+    forks.add(run)
+    setImmediate(runNextFork)
+  })
 }
 
 /** Runs a program in its own process group. */

@@ -26,6 +26,7 @@ let stderr: LogOutput | undefined
 let background: BackgroundFile | undefined
 /** Other destinations, by the field `by`. */
 const redirected = new Map<unknown, (text: string) => void>()
+const redirectedFiles = new Map<string, number>()
 let droppedRedirected = 0
 
 /** For nodes that share a process: the lines of the node `by` go to `write` instead of stderr. A line is dropped if it throws. */
@@ -35,12 +36,18 @@ export function redirectLog(by: string, write: (text: string) => void): void {
 
 /** Like `redirectLog`. A hung drive blocks only the log. */
 export function redirectLogToFile(by: string, fd: number): void {
+  redirectedFiles.set(by, fd)
   const file = new BackgroundFile(fd)
   redirectLog(by, (text) => {
     const drop = (): void => void (droppedRedirected += text.split('\n').length - 1)
     if (file.writableLength >= backlogMax) drop()
     else file.write(text, (error) => error && drop())
   })
+}
+
+/** The descriptor that `redirectLogToFile` got, for a child that writes to the same log. */
+export function logFileOf(by: string): number | undefined {
+  return redirectedFiles.get(by)
 }
 
 /** Keeps a log file on a hung drive from blocking the process. The returned function flushes the log and ends that. */

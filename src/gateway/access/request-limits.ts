@@ -26,15 +26,15 @@ export class Throttled extends S3Error {
 
 export class RequestLimits {
   readonly #clock: Clock
-  readonly #share: ((admitted: Admitted) => void) | undefined
   /** By user number: the monotonic time at which its token bucket is full again. */
   readonly #fullMs = new Map<number, number>()
   readonly #unshared = new Map<number, number>()
+  /** Passes its argument to `charge` of the other workers. Undefined while there are none. */
+  share: ((admitted: Admitted) => void) | undefined
 
-  /** `share` passes its argument to `charge` of the other workers. */
   constructor(clock: Clock, share?: (admitted: Admitted) => void) {
     this.#clock = clock
-    this.#share = share
+    this.share = share
   }
 
   /** Throws Throttled. The signature must be verified, or anyone who knows a key's id could use up its user's limit. */
@@ -45,7 +45,7 @@ export class RequestLimits {
     const owedMs = (this.#fullMs.get(user.number) ?? nowMs) - nowMs
     if (owedMs + costMs > burstMs + toleranceMs) throw new Throttled(user.name, requestsPerSecond)
     this.#take(user.number, costMs, nowMs)
-    if (this.#share === undefined) return
+    if (this.share === undefined) return
     if (this.#unshared.size === 0) this.#clock.after(shareMs, () => this.#tellOthers())
     this.#unshared.set(user.number, (this.#unshared.get(user.number) ?? 0) + costMs)
   }
@@ -55,6 +55,12 @@ export class RequestLimits {
     for (const [user, costMs] of admitted) this.#take(user, costMs, this.#clock.monotonicMs())
   }
 
+  /** What a new worker must be charged, so that it admits no burst of its own. */
+  owed(): Admitted {
+    const nowMs = this.#clock.monotonicMs()
+    return [...this.#fullMs].flatMap(([user, fullMs]) => (fullMs > nowMs ? [[user, fullMs - nowMs] as const] : []))
+  }
+
   #take(user: number, costMs: number, nowMs: number): void {
     // Half of these users were removed. The others gain one burst.
     if (this.#fullMs.size >= 2 * accessLimits.usersMax) this.#fullMs.clear()
@@ -62,7 +68,7 @@ export class RequestLimits {
   }
 
   #tellOthers(): void {
-    this.#share?.([...this.#unshared])
+    this.share?.([...this.#unshared])
     this.#unshared.clear()
   }
 }

@@ -182,12 +182,15 @@ export class ClusterWatch {
     this.#wake()
   }
 
-  /** Makes the gateway not ready at once, and resolves when it has left the cluster's status. Never rejects. */
-  stop(): Promise<void> {
+  /**
+   * Makes the gateway not ready at once, and resolves when it has left the cluster's status. It stays there unless
+   * `isWhole`, because its other processes go on. Never rejects.
+   */
+  stop(isWhole = true): Promise<void> {
     this.#stopped.abort()
     this.#monitor?.stop()
     this.#wake()
-    this.#left ??= this.#heartbeat?.leave() ?? Promise.resolve()
+    this.#left ??= this.#heartbeat?.leave(isWhole) ?? Promise.resolve()
     return this.#left
   }
 }

@@ -48,7 +48,7 @@ async function bind(settings: GatewaySettings, certificate: WatchedCertificate |
   const port = admin !== undefined && settings.hasPortPair ? admin.port - adminPortOffset : settings.port
   try {
     const own = { ...settings, port }
-    serving = await (workers === 1 ? startServing(own, fields) : startWorkers(own, log))
+    serving = await (workers === 1 ? startServing(own, fields) : startWorkers(own, fields, log))
     return { serving, admin }
   } catch (error) {
     await admin?.close()

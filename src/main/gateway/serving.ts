@@ -4,7 +4,7 @@ import { copiesNeeded } from '../../core/meta/objects/acks.ts'
 import { minioOriginTest } from '../../core/s3/buckets/cors.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import { shedSignal } from '../../drivers/http/http-shed.ts'
-import { listenRawWeb, type WebOptions, type WebServer } from '../../drivers/http/http-web.ts'
+import { listenRawWeb, rawWebAdvice, type WebOptions, type WebServer } from '../../drivers/http/http-web.ts'
 import { createDigests } from '../../drivers/digests/digests.ts'
 import { HashThreads } from '../../drivers/digests/hash-threads.ts'
 import { createBatchedLog } from '../../drivers/telemetry/log-json.ts'
@@ -33,6 +33,7 @@ import { listenObjects, type ObjectsPort } from './objects-port.ts'
 import { refusePlainHttp } from './plain-http.ts'
 import { withProbes } from './probes.ts'
 import type { ServingSettings } from './settings.ts'
+import type { WorkerLoad } from './worker-count.ts'
 import { followPublic, followSite } from '../server/endpoint/follow.ts'
 
 /** Memory for the chunks of uploads that are still arriving. About 17 uploads at once get chunks of full size. */
@@ -41,7 +42,11 @@ const gatherBytes = 96 * 1024 * 1024
 /** Of one process. */
 const connectionsMax = 4096
 const probeMs = 500
+/** How long a worker that is no longer needed waits for its gRPC calls. */
+const leaveMs = 24 * 3_600_000
 const notHttp = new S3Error('BadRequest', 'An error occurred when parsing the HTTP request.')
+
+export const s3PortUse = { purpose: 'S3', whenTaken: rawWebAdvice }
 
 /** The S3 port of this process, or of its workers. */
 export interface Serving {
@@ -58,16 +63,24 @@ export interface Serving {
   stop(): Promise<void>
 }
 
-export type OwnServing = Serving & Pick<WebServer, 'connections' | 'rebalance'>
+export interface OwnServing extends Serving, Pick<WebServer, 'accept' | 'keepAlive' | 'rebalance' | 'shed'> {
+  metrics(): string
+  /** Since the last call. */
+  load(): WorkerLoad
+  /** Like `stop`, for one process of a gateway that keeps running. It cuts no request short. */
+  leave(): Promise<void>
+}
 
 /** What tests and workers replace. */
 export type ServingOverrides = Partial<
   Pick<S3ServerParts, 'operations' | 'silenceMs' | 'accessLog' | 'log' | 'limits'>
 > &
-  Pick<WebOptions, 'times'> &
+  Pick<WebOptions, 'times' | 'handed'> &
   Partial<Pick<WatchParts, 'isSupervised' | 'onReadiness'>> & {
     /** The metrics of all workers. */
     readonly allMetrics?: () => Promise<string>
+    /** Called before each S3 request. */
+    readonly onRequest?: () => void
   }
 
 function processOf(settings: ServingSettings, port: number, { worker }: LogFields): ProcessName {
@@ -93,6 +106,15 @@ async function openDigests(clock: Clock, cleanups: Cleanups): Promise<Pick<S3Ser
   return { hashing, createDigest: await createDigests() }
 }
 
+function loadMeter({ connections }: WebServer): () => WorkerLoad {
+  let last = performance.eventLoopUtilization()
+  return () => {
+    const before = last
+    last = performance.eventLoopUtilization()
+    return { utilization: performance.eventLoopUtilization(last, before).utilization, connections: connections() }
+  }
+}
+
 async function listen(
   settings: ServingSettings,
   fields: LogFields,
@@ -103,18 +125,9 @@ async function listen(
   const published = followPublic(settings.serverDir)
   const { env, certificate, contextFor, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
   const members = new MemberAddresses(connection.meta)
-  const store: Store = createClient(
-    { ...env, log: overrides.log ?? env.log },
-    {
-      meta: connection.meta,
-      members,
-      zone,
-      write,
-      gatherBytes,
-      reports: 'gateway',
-      process: () => processOf(settings, server.port, fields),
-    },
-  )
+  const ownName = (): ProcessName => processOf(settings, server.port, fields)
+  const client = { meta: connection.meta, members, zone, write, gatherBytes, process: ownName }
+  const store: Store = createClient({ ...env, log: overrides.log ?? env.log }, { ...client, reports: 'gateway' })
   cleanups.add(() => store.close())
   const meter = new UsageMeter(env, (report) => store.usage.report(report))
   cleanups.add(() => meter.close())
@@ -148,7 +161,10 @@ async function listen(
   const check = (): string | undefined => watch.check()
   const metrics = (): string => env.metrics.render()
   const ready = (): boolean => check() === undefined
-  const answer = withoutMinioAdmin((request) => s3.answer(request), parts)
+  const answer = withoutMinioAdmin((request) => {
+    overrides.onRequest?.()
+    return s3.answer(request)
+  }, parts)
   const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
     notReady: check,
@@ -156,7 +172,8 @@ async function listen(
     hasBucket: async (name) => notReady() === undefined && hasBucket(store, name),
   })
   const server = await listenRawWeb(settings.host, settings.port, handler, {
-    purpose: 'S3',
+    purpose: s3PortUse.purpose,
+    handed: overrides.handed,
     connectionsMax,
     certificate: certificate?.current,
     contextFor,
@@ -168,7 +185,8 @@ async function listen(
   cleanups.add(() => void process.off(shedSignal, server.shed))
   const records = new CallRecords(env.clock, { ...env, ...parts, meter, ...overrides })
   let objects: ObjectsPort | undefined
-  cleanups.add(() => Promise.all([watch.stop(), server.drain(settings.drainMs), objects?.close(settings.drainMs)]))
+  let { drainMs } = settings
+  cleanups.add(() => Promise.all([watch.stop(), server.drain(drainMs), objects?.close(drainMs)]))
   cleanups.add(() => closing.abort())
   if (settings.grpcListen !== undefined) {
     const service = { ...env, store, access, records, limits, ready, silenceMs: overrides.silenceMs }
@@ -179,8 +197,14 @@ async function listen(
     watch.stop().catch(() => undefined)
     server.endKeepAlive()
   }
-  const { port, connections, rebalance } = server
-  return { port, ready: (waitMs) => watch.start(waitMs), notReady, check, metrics, retire, connections, rebalance }
+  const leave = (): Promise<void> => {
+    drainMs = leaveMs
+    watch.stop(false).catch(() => undefined)
+    return cleanups.run()
+  }
+  const { port, accept, keepAlive, rebalance, shed } = server
+  const web = { port, accept, keepAlive, rebalance, shed, load: loadMeter(server) }
+  return { ...web, ready: (waitMs) => watch.start(waitMs), notReady, check, metrics, retire, leave }
 }
 
 /** `fields` go into every log line. Throws PORT_IN_USE or USAGE. */

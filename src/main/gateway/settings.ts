@@ -68,6 +68,7 @@ export interface ServingSettings extends Pick<ServiceSettings, 'connection' | 't
 
 export interface GatewaySettings extends ServingSettings, ServiceSettings {
   readonly workers: number
+  /** The least number. With 0, the gateway's own process serves while it has no worker. */
   readonly initialWorkers: number
   /** How long the port stays open after a stop signal. */
   readonly drainDelayMs: number

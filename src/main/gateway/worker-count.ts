@@ -1,4 +1,9 @@
-/** Decides when a gateway starts further workers. Each takes about 50 MiB, and most gateways never need a second. */
+/**
+ * Decides how many workers a gateway runs. Each takes about 50 MiB at rest, and most gateways never need a second.
+ *
+ * Invariants: the number stays within its limits and the room. It rises only after busy pulses in a row. It falls only
+ * after a whole quiet time, to a number that would have had time throughout, so the same load does not raise it again.
+ */
 
 export interface WorkerLoad {
   /** The share of the last pulse's interval in which its event loop was busy. */
@@ -6,34 +11,87 @@ export interface WorkerLoad {
   readonly connections: number
 }
 
-/** Above this, requests begin to wait for each other. */
-const busyUtilization = 0.7
-/** A collection or the first requests after a start keep a worker busy for one pulse. */
-const busyPulsesMin = 2
-
-/** Half of what a worker accepts. */
-const busyConnections = 2048
-
-/** One connection cannot use a second worker. */
-function isBusy({ utilization, connections }: WorkerLoad): boolean {
-  return connections > (utilization > busyUtilization ? 1 : busyConnections)
+export interface CountLimits {
+  /** With 0, the gateway's own process serves while it has no worker. */
+  readonly min: number
+  readonly max: number
+  /** For how many pulses fewer workers must have been enough. */
+  readonly quietPulses: number
 }
 
-export class WorkerCount {
-  readonly #max: number
-  #busyPulses = 0
+export interface Pulse {
+  /** The workers that take connections. */
+  readonly workers: number
+  /** One for each of them, or that of the gateway's own process. Undefined for a worker that has not answered. */
+  readonly loads: readonly (WorkerLoad | undefined)[]
+  /** How many more workers could start. It is called only when some are wanted. */
+  readonly room: () => number
+}
 
-  constructor(max: number) {
-    this.#max = max
-  }
+/** What the earlier pulses have shown. */
+export interface LoadHistory {
+  readonly busyPulses: number
+  readonly quietPulses: number
+  /** The workers that the last pulse needed. */
+  readonly lastNeed: number
+  /** The most that the quiet pulses needed. */
+  readonly peakNeed: number
+}
 
-  /** Takes one load for each worker, undefined for one that has not answered. Returns how many workers to add. */
-  missing(loads: readonly (WorkerLoad | undefined)[]): number {
-    // A silent worker may hang, and others must take the new connections.
-    const busy = loads.filter((load) => load === undefined || isBusy(load))
-    this.#busyPulses = 2 * busy.length >= loads.length ? this.#busyPulses + 1 : 0
-    if (this.#busyPulses < busyPulsesMin) return 0
-    this.#busyPulses = 0
-    return Math.min(loads.length, this.#max - loads.length)
+export const noHistory: LoadHistory = { busyPulses: 0, quietPulses: 0, lastNeed: 0, peakNeed: 0 }
+
+/** Above this, requests begin to wait for each other. */
+const busyUtilization = 0.7
+/** A collection or the first requests after a start keep a process busy for one pulse. */
+const busyPulsesMin = 2
+/** Half of what a worker accepts. */
+const busyConnections = 2048
+/** After a fall, the workers have at most this share of the load that would make them busy. */
+const quietShare = 0.5
+/** The gateway's own process also runs the nodes, so it takes over only this share of a quiet worker's load. */
+const ownShare = 0.5
+
+/** A busy worker's threads and memory, with a margin. */
+const workerSize = { pids: 32, memoryBytes: 384 * 2 ** 20 }
+
+/** How many more workers fit. The size of one stays free for the other processes. */
+export function workersWithin(free: typeof workerSize): number {
+  return Math.max(0, Math.floor(Math.min(free.pids / workerSize.pids, free.memoryBytes / workerSize.memoryBytes)) - 1)
+}
+
+/** One connection cannot use a second worker. A silent worker may hang, and others must take the new connections. */
+function isBusy(load: WorkerLoad | undefined): boolean {
+  return load === undefined || load.connections > (load.utilization > busyUtilization ? 1 : busyConnections)
+}
+
+function needOf(loads: Pulse['loads']): number {
+  let sum = 0
+  for (const { utilization, connections } of loads.map((load) => load ?? { utilization: 1, connections: 2 })) {
+    const need = Math.max(utilization / busyUtilization, connections / busyConnections) / quietShare
+    sum += connections > 1 ? need : Math.min(need, 1)
   }
+  return sum <= ownShare ? 0 : Math.ceil(sum)
+}
+
+/** Returns the number of workers that should take connections, and the history for the next pulse. */
+export function decideCount(
+  before: LoadHistory,
+  { workers, loads, room }: Pulse,
+  { min, max, quietPulses: quietPulsesMin }: CountLimits,
+): { readonly wanted: number; readonly history: LoadHistory } {
+  if (workers < min) return { wanted: min, history: noHistory }
+  const busyPulses = 2 * loads.filter(isBusy).length >= loads.length ? before.busyPulses + 1 : 0
+  const lastNeed = needOf(loads)
+  if (busyPulses >= busyPulsesMin) {
+    // A single worker would be as busy as the gateway's own process was.
+    const missing = Math.min(max, Math.max(2, 2 * workers)) - workers
+    const added = missing > 0 ? Math.max(0, Math.min(missing, room())) : 0
+    return { wanted: workers + added, history: { ...noHistory, lastNeed } }
+  }
+  // A need counts if it lasts for two pulses.
+  const peakNeed = Math.max(min, before.peakNeed, Math.min(lastNeed, before.lastNeed))
+  if (peakNeed >= workers) return { wanted: workers, history: { ...noHistory, busyPulses, lastNeed } }
+  const quietPulses = before.quietPulses + 1
+  if (quietPulses >= quietPulsesMin && lastNeed <= peakNeed) return { wanted: peakNeed, history: noHistory }
+  return { wanted: workers, history: { busyPulses, quietPulses, lastNeed, peakNeed } }
 }

@@ -1,16 +1,19 @@
 /** The program of a worker of `holdfast s3 --workers N`. It obeys its parent (workers.ts). */
 
+import { closeSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs'
+import type { Socket } from 'node:net'
+import { setTimeout as delay } from 'node:timers/promises'
 import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { asStoreError } from '../../model/errors.ts'
 import { type OwnServing, startServing } from './serving.ts'
-import type { WorkerLoad } from './worker-count.ts'
-import type { WorkerMessage, WorkerRequest } from './workers.ts'
+import type { ListenRequest, WorkerMessage, WorkerRequest } from './worker-process.ts'
 
 const stateMs = 500
 /** A parent without a request for this long hangs. */
 const parentSilenceMs = 2500
+const levelFile = /\/(LOCK|LOG|LOG\.old|CURRENT|MANIFEST-\d+|\d{6,}\.(log|ldb|sst|dbtmp))( \(deleted\))?$/
 const clock = createNodeClock()
 const limits = new RequestLimits(clock, (admitted) => send({ kind: 'admitted', admitted }))
 let serving: OwnServing | undefined
@@ -18,15 +21,8 @@ let scrape: Promise<string> | undefined
 let endScrape: ((text: string) => void) | undefined
 let sentState: { readonly notReady: string | undefined } | undefined
 let parentHeardMs = performance.now()
-let lastUse = performance.eventLoopUtilization()
-
-/** Since the last call. */
-function measureLoad(): WorkerLoad {
-  const before = lastUse
-  lastUse = performance.eventLoopUtilization()
-  const { utilization } = performance.eventLoopUtilization(lastUse, before)
-  return { utilization, connections: serving?.connections() ?? 0 }
-}
+let drainMs = 0
+let leaving: Promise<void> | undefined
 
 function isSupervised(): boolean {
   return performance.now() - parentHeardMs < parentSilenceMs + allowanceMs(clock)
@@ -53,15 +49,43 @@ function allMetrics(): Promise<string> {
   return scrape
 }
 
-async function obey(request: WorkerRequest): Promise<unknown> {
+function attempt(step: () => void): void {
+  try {
+    step()
+  } catch {
+    // The descriptor is gone, or the system has no /proc.
+  }
+}
+
+function protectNodes(): void {
+  // When memory runs out, the kernel would kill the largest process, which has the nodes.
+  attempt(() => writeFileSync('/proc/self/oom_score_adj', '1000'))
+  // A child inherits LevelDB's files. They would keep their space when deleted, and keep their disk from being unmounted.
+  attempt(() => {
+    for (const fd of readdirSync('/proc/self/fd').map(Number))
+      attempt(() => fd > 2 && levelFile.test(readlinkSync(`/proc/self/fd/${fd}`)) && closeSync(fd))
+  })
+}
+
+async function listen({ settings, worker, ticketKeys, isBesideNodes }: ListenRequest): Promise<void> {
+  if (isBesideNodes) protectNodes()
+  drainMs = settings.drainMs
+  const handed = { ticketKeys: Buffer.from(ticketKeys, 'hex') }
+  const overrides = { isSupervised, onReadiness: sendState, limits, allMetrics, handed }
+  serving = await startServing(settings, { by: 'gateway', worker }, overrides)
+}
+
+function exit(): void {
+  // The callback comes when the earlier log lines have been written.
+  process.stderr.write('', () => process.exit(0))
+}
+
+async function obey(request: WorkerRequest, socket: Socket | undefined): Promise<unknown> {
   switch (request.kind) {
     case 'listen':
-      serving = await startServing(
-        request.settings,
-        { by: 'gateway', worker: request.worker },
-        { isSupervised, onReadiness: sendState, limits, allMetrics },
-      )
-      return serving.port
+      return listen(request)
+    case 'connection':
+      return socket !== undefined && serving?.accept(socket)
     case 'ready':
       await serving?.ready(request.waitMs)
       return sendState()
@@ -74,25 +98,29 @@ async function obey(request: WorkerRequest): Promise<unknown> {
       return limits.charge(request.admitted)
     case 'pulse':
       if (request.wasChecked) serving?.check()
-      return measureLoad()
+      return serving?.load() ?? { utilization: 0, connections: 0 }
+    case 'keepAlive':
+      return serving?.keepAlive(request.isOn)
+    case 'shed':
+      return serving?.shed()
     case 'rebalance':
       return serving?.rebalance()
     case 'retire':
       return serving?.retire()
+    case 'leave':
+      leaving = serving?.leave()
+      return Promise.resolve(leaving).finally(exit)
     case 'stop':
-      await serving?.stop()
-      // The callback comes when the earlier log lines have been written.
-      process.stderr.write('', () => process.exit(0))
-      return undefined
+      return Promise.resolve(leaving ? Promise.race([leaving, delay(drainMs)]) : serving?.stop()).finally(exit)
   }
 }
 
 // Ctrl-C and systemd signal every process of the group. The parent then tells its workers to drain.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined)
-process.on('message', (request: WorkerRequest & { readonly id: number }) => {
+process.on('message', (request: WorkerRequest & { readonly id: number }, socket) => {
   const { id } = request
   parentHeardMs = performance.now()
-  obey(request).then(
+  obey(request, socket as Socket | undefined).then(
     (value) => send({ kind: 'reply', id, value }),
     (error: unknown) => {
       const { code, message } = asStoreError(error, 'run a worker')

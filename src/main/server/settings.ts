@@ -112,11 +112,11 @@ export function processCountOf(values: ConfigValues, name: string, max: number):
   throw invalidValue(values, name, `${quote(text)} is not "auto" or a whole number from 1 to ${max}`)
 }
 
-function forcedCountOf(values: ConfigValues, name: string, max: number): number | undefined {
+function storageCountOf(values: ConfigValues, name: string, max: number): number | undefined {
   const count = processCountOf(values, name, max)
   if ((count ?? 1) === 1 || !switchOf(values, 'single')) return count
   const advice = `give --${name} auto, or turn --single off with HOLDFAST_SINGLE=off`
-  throw new StoreError('USAGE', `--single runs one process, so --${name} cannot be ${count}: ${advice}`)
+  throw new StoreError('USAGE', `--single runs its nodes in one process, so --${name} cannot be ${count}: ${advice}`)
 }
 
 function startOf(values: ConfigValues): ServerSettings['start'] {
@@ -210,8 +210,8 @@ export function serverSettings(given: ConfigValues, before: ServerState['options
     acceptsEmpty: choiceOf(values, 'empty-disk', ['accept', 'refuse']),
     disks,
     single: switchOf(values, 'single'),
-    gatewayWorkers: forcedCountOf(values, 'gateway-workers', gatewayWorkersMax),
-    storageProcesses: forcedCountOf(values, 'storage-processes', enrollmentLimits.newStorageIdsMax),
+    gatewayWorkers: processCountOf(values, 'gateway-workers', gatewayWorkersMax),
+    storageProcesses: storageCountOf(values, 'storage-processes', enrollmentLimits.newStorageIdsMax),
     listen: optional(values, 'listen', hostOf),
     advertise,
     port: optional(values, 'port', numberOf),

@@ -70,7 +70,8 @@ export const s3Service = clientService<GatewayFlags>(s3Options, async (flags, st
     import('../gateway/run.ts'),
     import('../gateway/settings.ts'),
   ])
-  await runGateway(gatewaySettings(flags, start.environment), start.stopped, (addresses) =>
+  const settings = { ...gatewaySettings(flags, start.environment), ...(start.sharesProcess && { initialWorkers: 0 }) }
+  await runGateway(settings, start.stopped, (addresses) =>
     announce(start, addresses, `the S3 gateway is ready at ${addresses.endpoint}`),
   )
 })

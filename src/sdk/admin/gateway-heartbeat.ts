@@ -65,12 +65,12 @@ export class Heartbeat {
     }
   }
 
-  /** Tells the leader that the stop is clean, and closes the stream. Never rejects. */
-  async leave(): Promise<void> {
+  /** Closes the stream. If the whole gateway stops, it first tells the leader that the stop is clean. Never rejects. */
+  async leave(isWhole = true): Promise<void> {
     const { clock, log } = this.#env
     const request = { ...this.#identity, isLeaving: true }
     try {
-      if (!this.#wasSent || this.#refusal !== '') return
+      if (!isWhole || !this.#wasSent || this.#refusal !== '') return
       await within(clock, { timeoutMs: callMs }, 'leave the cluster', (signal) =>
         this.#meta.call('announceGateway', request, { signal }),
       )

@@ -13,7 +13,7 @@ export interface Count {
   readonly count: number
   /** For the operator. */
   readonly reason: string
-  /** One process starts, and the others follow with the load. */
+  /** The number of processes follows the load, up to `count`. */
   readonly isLimit?: true
 }
 
@@ -81,8 +81,10 @@ function onSharedHost({ saved, port, advertise, listen }: CountFlags): Count | u
 /** `workersInFile` comes from the file of `--s3-config`. */
 export function forcedCounts(flags: CountFlags, workersInFile: number | undefined): ForcedCounts {
   const single = setBy('single', flags.single ? 1 : undefined)
+  const workers = setBy('gateway-workers', flags.gatewayWorkers) ?? setBy('s3-config', workersInFile)
   return {
-    gateway: setBy('gateway-workers', flags.gatewayWorkers) ?? setBy('s3-config', workersInFile) ?? single,
+    // A single process starts without workers in any case.
+    gateway: flags.single && workers !== undefined && workers.count > 1 ? { ...workers, isLimit: true } : workers,
     storage: setBy('storage-processes', flags.storageProcesses) ?? single ?? onSharedHost(flags),
   }
 }

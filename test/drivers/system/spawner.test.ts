@@ -8,7 +8,14 @@ import { promisify } from 'node:util'
 import { expect } from 'chai'
 import { createCommand } from '../../../src/drivers/system/command.ts'
 import { openExtentFiles } from '../../../src/drivers/fs/extents.ts'
-import { endIdleSpawner, startChild, transferBegan, transferEnded } from '../../../src/drivers/system/spawner.ts'
+import {
+  betweenTransfers,
+  endIdleSpawner,
+  startChild,
+  transferBegan,
+  transferEnded,
+  transferHold,
+} from '../../../src/drivers/system/spawner.ts'
 import { until } from '../../support/processes.ts'
 
 const drivers = new URL('../../../src/drivers/', import.meta.url).href
@@ -129,6 +136,34 @@ describe('children of a process with extent files', () => {
     transferEnded()
     expect(during).to.equal(before)
     expect(await next.ended).to.deep.equal({ exitCode: 0, output: 'again\n' })
+  })
+
+  it('are forked between transfers, for which busy disks wait briefly', async () => {
+    let isForked = false
+    transferBegan()
+    const forked = betweenTransfers(
+      () => void (isForked = true),
+      () => true,
+    )
+    const { hold } = await until('new transfers wait', () => transferHold() && { hold: transferHold() })
+    expect(isForked).to.equal(false)
+    transferEnded()
+    expect([isForked, transferHold()]).to.eql([true, undefined])
+    await Promise.all([forked, hold])
+  })
+
+  it('are not forked while a transfer hangs, and hold no other transfer back for good', async () => {
+    transferBegan()
+    const attempts = [true, false].map((mayHold) =>
+      betweenTransfers(
+        () => expect.fail('forked'),
+        () => mayHold,
+      ),
+    )
+    const errors = await Promise.all(attempts.map((attempt) => attempt.catch(String)))
+    transferEnded()
+    for (const error of errors) expect(error).to.include('no moment')
+    expect(transferHold()).to.equal(undefined)
   })
 
   it('need no spawner with sequential I/O until one is requested during a transfer', async () => {

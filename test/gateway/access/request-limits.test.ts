@@ -29,6 +29,15 @@ describe('request limits', () => {
     }
   })
 
+  it('give a new worker no burst of its own', () => {
+    const clock = new ManualClock()
+    const [first, second] = [new RequestLimits(clock), new RequestLimits(clock)]
+    admitted(first, 100)
+    clock.advance(300)
+    second.charge(first.owed())
+    expect(admitted(second, 100)).to.equal(30)
+  })
+
   for (const busy of [1, 4]) {
     it(`hold for a gateway when ${busy} of its 4 workers get the requests`, () => {
       const clock = new ManualClock()

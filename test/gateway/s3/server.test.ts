@@ -12,7 +12,7 @@ import { expect } from 'chai'
 import { S3Error } from '../../../src/core/s3/errors.ts'
 import { element } from '../../../src/core/s3/xml.ts'
 import { createJsonLog } from '../../../src/drivers/telemetry/log-json.ts'
-import { mergeMetrics } from '../../../src/drivers/telemetry/merge-metrics.ts'
+import { mergeMetrics, sumMetrics } from '../../../src/drivers/telemetry/merge-metrics.ts'
 import type { Operation, S3Call, S3Response } from '../../../src/gateway/s3/call.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { testAuthority } from '../../support/certificates.ts'
@@ -266,6 +266,15 @@ describe('the S3 server', () => {
     expect(mergeMetrics([page(5), '', page(6)], 'worker')).to.equal(
       '# HELP a A.\n# TYPE a gauge\na{worker="1"} 5\na{worker="3"} 6\n# HELP b B.\n# TYPE b counter\nb{worker="1",x="y z"} 5\nb{worker="3",x="y z"} 6\n',
     )
+  })
+
+  it('adds the counters of workers to those of one process, and of their gauges only the named ones', () => {
+    const family = (name: string, type: string, ...series: string[]): string =>
+      `# HELP ${name} X.\n# TYPE ${name} ${type}\n${series.map((line) => `${name}${line}\n`).join('')}`
+    const page = (a: number, b: number, ...c: string[]): string =>
+      family('a', 'gauge', ` ${a}`) + family('b', 'gauge', ` ${b}`) + family('c', 'counter', ...c)
+    const others = ['', page(10, 20, '{x="y z"} 30', '{x="new"} 4')]
+    expect(sumMetrics(page(1, 2, '{x="y z"} 3'), others, ['b'])).to.equal(page(1, 22, '{x="y z"} 33', '{x="new"} 4'))
   })
 
   it('serves HTTPS, also to a client of TLS 1.2', async () => {

@@ -206,7 +206,7 @@ describe('real processes: a server with fewer storage processes than replicas', 
     await a.untilHealthy(1, 2)
     await a.stop()
     await a.start(['--init', '--single', '--disk', ...disks], { HOLDFAST_CORES: '16' })
-    expect(a.running.output()).to.include('1 worker: set by --single')
+    expect(a.running.output()).to.match(/process on port \d+: set by --single|not 1, because a disk stays/)
     for (const { pid } of [...a.file.storage, a.file.s3!]) expect(pid).to.equal(a.running.pid)
     await a.untilHealthy(1, 2)
     await expectStored(a, 'photos', keys)

@@ -49,7 +49,10 @@ describe('the options of holdfast server', () => {
     const forced = settingsOf({ 'gateway-workers': '4' }).saved
     expect(settingsOf({}, forced).gatewayWorkers).to.equal(4)
     expect(settingsOf({ 'gateway-workers': 'auto' }, forced).gatewayWorkers).to.equal(undefined)
-    expect(() => settingsOf({ single: true }, forced)).to.throw('--single runs one process')
+    expect(countsOf(settingsOf({ single: true }, forced), {}).gateway).to.include({ count: 4, isLimit: true })
+    expect(() => settingsOf({ single: true, 'storage-processes': '2' })).to.throw(
+      '--single runs its nodes in one process',
+    )
     for (const bad of ['0', '9', '1.5', 'many'])
       expect(() => settingsOf({ 'storage-processes': bad })).to.throw('from 1 to 8')
   })

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect } from 'chai'
-import { usableResources } from '../../../src/drivers/system/resources.ts'
+import { freeResources, usableResources } from '../../../src/drivers/system/resources.ts'
 import { chooseCounts } from '../../../src/server/start/process-counts.ts'
 
 const GiB = 2 ** 30
@@ -15,8 +15,7 @@ describe('the processes of a server', () => {
     return [gateway.count, storage.count]
   }
 
-  /** The cores and GiB on a host with 16 and 64. */
-  function limits(cgroup: string, files: Record<string, string | number>): number[] {
+  function within<T>(cgroup: string, files: Record<string, string | number>, look: (root: string) => T): T {
     const root = mkdtempSync(join(tmpdir(), 'holdfast-cgroup-'))
     const write = (path: string, text: string | number): void => {
       mkdirSync(dirname(join(root, path)), { recursive: true })
@@ -24,8 +23,15 @@ describe('the processes of a server', () => {
     }
     write('proc/self/cgroup', cgroup)
     for (const [path, text] of Object.entries(files)) write(`sys/fs/cgroup/${path}`, text)
-    const { cores, memoryBytes } = usableResources(root, { cores: 16, memoryBytes: 64 * GiB })
+    const found = look(root)
     rmSync(root, { recursive: true })
+    return found
+  }
+
+  /** The cores and GiB on a host with 16 and 64. */
+  function limits(cgroup: string, files: Record<string, string | number>): number[] {
+    const host = { cores: 16, memoryBytes: 64 * GiB }
+    const { cores, memoryBytes } = within(cgroup, files, (root) => usableResources(root, host))
     return [cores, memoryBytes / GiB]
   }
 
@@ -51,6 +57,18 @@ describe('the processes of a server', () => {
     expect(limits('0::/a/b', unlimited)).to.eql([16, 64])
     expect(limits('0::/a/b', { ...unlimited, 'a/cpu.max': '450000 100000', 'a/b/memory.high': GiB })).to.eql([4, 1])
     expect(limits('0::/', { 'cpu.max': '50000 100000', 'memory.max': 2 * GiB })).to.eql([1, 2])
+  })
+
+  it('find the pids and the memory that the tightest cgroup leaves, and count the page cache as free', () => {
+    const own = { 'a/b/pids.max': 'max', 'a/b/pids.current': 40, 'a/b/memory.max': 'max', 'a/b/memory.stat': 'anon 7' }
+    expect(within('0::/a/b', own, freeResources)).to.eql({ pids: Infinity, memoryBytes: Infinity })
+    const stat = 'anon 300\nfile 650\nshmem 50\nanon_thp 200'
+    const parent = { 'a/pids.max': 100, 'a/pids.current': 70, 'a/memory.max': 1000, 'a/memory.stat': stat }
+    expect(within('0::/a/b', { ...own, ...parent }, freeResources)).to.eql({ pids: 30, memoryBytes: 650 })
+    const pids = { 'pids/pids.max': 100, 'pids/pids.current': 45 }
+    const memory = { 'memory/memory.limit_in_bytes': 1000, 'memory/memory.stat': 'total_cache 600\ntotal_rss 400' }
+    const cgroup = '8:pids:/docker/1\n2:memory:/docker/1'
+    expect(within(cgroup, { ...pids, ...memory }, freeResources)).to.eql({ pids: 55, memoryBytes: 600 })
   })
 
   it('respect cgroup v1 in a container that sees only its own cgroup', () => {

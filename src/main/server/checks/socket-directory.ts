@@ -4,19 +4,30 @@
  */
 
 import { createHash } from 'node:crypto'
-import { rmdirSync } from 'node:fs'
+import { accessSync, constants, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { socketDirectoryVariable } from '../../../config/environment.ts'
 import { socketDirectoryBytesMax } from '../../../drivers/lane/unix-socket.ts'
+
+function isWritable(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK)
+    return true
+  } catch {
+    return false
+  }
+}
 
 /** Sets it for this process and its children, unless the operator has. `dir` has no symbolic links. */
 export function chooseSocketDirectory(dir: string): void {
   if (process.env[socketDirectoryVariable]) return
   // Each start gets the same name, so that crashes leave at most one directory.
   const name = `holdfast-sockets-${createHash('sha256').update(`${process.geteuid?.()} ${dir}`).digest('hex').slice(0, 16)}`
-  const preferred = resolve(tmpdir(), name)
-  const directory = Buffer.byteLength(preferred) <= socketDirectoryBytesMax ? preferred : join('/tmp', name)
+  const fits = (parent: string): boolean => Buffer.byteLength(resolve(parent, name)) <= socketDirectoryBytesMax
+  // A container with a read-only root has only the last.
+  const parent = [tmpdir(), '/tmp', '/dev/shm'].find((one) => fits(one) && isWritable(one))
+  const directory = resolve(parent ?? '/tmp', name)
   process.env[socketDirectoryVariable] = directory
   process.once('exit', () => {
     try {

@@ -4,7 +4,7 @@ import { isMasterKeyExported } from '../keys/exported.ts'
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
 import { readAuthority, readTokens } from '../../core/meta/machines/read.ts'
 import { tokenState } from '../../core/meta/machines/tokens.ts'
-import { enrollmentLimits, machineRoles } from '../../model/enrollment/machines.ts'
+import { enrollmentLimits, machineRoles, witnessMachineVersion } from '../../model/enrollment/machines.ts'
 import { isTokenId } from '../../model/enrollment/token.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
@@ -13,6 +13,7 @@ import { nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { MetaCalls } from '../rpc/deps.ts'
+import { requireVersion } from '../rpc/proposals.ts'
 import { finish, proposeTo, requireLeader } from '../rpc/propose.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
@@ -45,6 +46,8 @@ export function createEnrollmentCalls(deps: EnrollmentDeps, barrier: (caller: Ca
       const limits = { ttlMs: safeCounter(request.ttlMs, 'ttl_ms'), usesMax: safeCounter(request.usesMax, 'uses_max') }
       requireLeader(deps)
       const { driver } = requireSecured(deps)
+      // A member of an older release could not decode the role.
+      if (role === 'witness') requireVersion(witnessMachineVersion, deps.machine.cluster()?.version ?? 0)
       const token = { id, secretHash, role, ...limits, creator: creatorOf(points, caller.principal) }
       await proposeTo(deps, { kind: 'createToken', nowMs: now(), ...token }, undefined, caller)
       return {

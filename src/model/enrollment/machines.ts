@@ -9,9 +9,14 @@ import type { EndpointSetting } from '../endpoint/setting.ts'
 export const enrollmentVersion = 4
 /** The cluster version from which a new machine can get several storage nodes. */
 export const storageCountVersion = 5
+/** The cluster version that adds the machine role `witness`. */
+export const witnessMachineVersion = 7
 
-/** A `storage` machine runs only storage nodes. A `server` machine also runs a gateway, and may become a member. */
-export const machineRoles = ['server', 'storage'] as const
+/**
+ * A `storage` machine runs only storage nodes. A `server` machine also runs a gateway, and may become a member.
+ * A `witness` machine runs only a Raft witness, and only while it has a member.
+ */
+export const machineRoles = ['server', 'storage', 'witness'] as const
 export type MachineRole = (typeof machineRoles)[number]
 
 export const memberStates = ['joining', 'member'] as const

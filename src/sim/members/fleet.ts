@@ -14,7 +14,11 @@ import type { SimContext } from '../cluster/context.ts'
 import type { Timers } from '../cluster/meta-config.ts'
 import { firstPort, type MachinePlace, type MemberAddress, SimMachine } from './machine.ts'
 
-const tokenIds: Readonly<Record<MachineRole, string>> = { server: '0'.repeat(12), storage: '1'.repeat(12) }
+const tokenIds: Readonly<Record<MachineRole, string>> = {
+  server: '0'.repeat(12),
+  storage: '1'.repeat(12),
+  witness: '2'.repeat(12),
+}
 
 interface JoinOptions {
   readonly role?: MachineRole

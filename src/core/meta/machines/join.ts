@@ -117,9 +117,13 @@ export function checkJoin(reader: RecordReader, command: JoinCommand): MachineRe
   checkName('machine name', command.name)
   if (command.zone !== '') checkName('zone', command.zone)
   if (token.role !== 'server' && (command.storageIds.length > 0 || command.metaId !== '')) {
-    refuse('PERMISSION_DENIED', 'a storage token admits only a machine with empty disks: use a server token')
+    const admitted = token.role === 'witness' ? 'without disks' : 'with empty disks'
+    refuse('PERMISSION_DENIED', `a ${token.role} token admits only a machine ${admitted}: use a server token`)
   }
   const former = formerMachine(reader, command)
+  if (former?.role === 'witness') {
+    refuse('CONDITION_FAILED', `meta node ${command.metaId} is the witness of machine ${former.name}: join without it`)
+  }
   const others = readMachines(reader).filter(({ name }) => name !== former?.name)
   if (former === undefined && others.some(({ name }) => name === command.name)) {
     const advice = [
@@ -177,7 +181,8 @@ export function joinMachine(tx: Transaction, command: JoinCommand): void {
   }
   const name = former?.name ?? command.name
   const role = metaId === '' ? (former?.role ?? token.role) : 'server'
-  const storageIds = command.storageIds.length > 0 ? command.storageIds : newStorageIds(tx, name, command.storageCount)
+  const needsIds = role !== 'witness' && command.storageIds.length === 0
+  const storageIds = needsIds ? newStorageIds(tx, name, command.storageCount) : command.storageIds
   const zoneOfNodes = storageIds.map((id) => tx.get(keys.node(id), nodeRecord)?.zone).find(Boolean)
   const machine: MachineRecord = {
     name,

@@ -1,7 +1,7 @@
 /** Join tokens: their creation, use and revocation. The leader checks a token's secret before it proposes a join. */
 
 import { equalBytes } from '../../../base/bytes.ts'
-import { enrollmentLimits } from '../../../model/enrollment/machines.ts'
+import { enrollmentLimits, witnessMachineVersion } from '../../../model/enrollment/machines.ts'
 import { isTokenId, type TokenState } from '../../../model/enrollment/token.ts'
 import { quote } from '../../../model/names.ts'
 import type { RecordReader } from '../objects/versions.ts'
@@ -45,6 +45,9 @@ export function createToken(tx: Transaction, command: Extract<Command, { kind: '
   const { tokensMax, tokenMsMax } = enrollmentLimits
   demand(isTokenId(id), `token id ${quote(id)} is not valid: use 12 hex digits`)
   demand(ttlMs > 0 && ttlMs <= tokenMsMax, 'a token must last more than 0 s and at most 3650 days')
+  if (role === 'witness' && tx.cluster().version < witnessMachineVersion) {
+    refuse('INCOMPATIBLE_VERSION', `a witness needs cluster version ${witnessMachineVersion}: run "holdfast upgrade"`)
+  }
   const tokens = [...readTokens(tx)]
   const same = tokens.find((one) => one.id === id)
   if (same !== undefined) {

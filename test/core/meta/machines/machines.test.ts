@@ -85,6 +85,18 @@ describe('machine records', () => {
     world.refused(renewal(2, 'one.example.com'), 'ALREADY_EXISTS')
   })
 
+  it('give a witness no storage node and no gateway, from cluster version 7', () => {
+    const witnessToken = { ...token(2), role: 'witness' } as const
+    expect(world.refused(witnessToken, 'INCOMPATIBLE_VERSION')).to.include('holdfast upgrade')
+    world = World.founded(2, 7)
+    world.ok({ kind: 'importAuthority', ...authority })
+    world.ok(witnessToken)
+    world.refused(joining(1, { tokenId: tokenId(2), storageIds: ['n1'] }), 'PERMISSION_DENIED')
+    world.ok(joining(1, { tokenId: tokenId(2) }))
+    expect(machine()).to.deep.include({ role: 'witness', storageIds: [] })
+    expect([machine().gatewayId, certifiedNodes(reader, machine())]).to.deep.equal([undefined, []])
+  })
+
   it('never give a node id twice', () => {
     world.ok(joining(1, { name: 'n1' }))
     expect(machine()).to.deep.include({ storageIds: ['n1-2'], gatewayId: 'n1' })

@@ -1,6 +1,7 @@
-/** The latency of small requests at a rate that is too low to keep a store warm. */
+/** The latency and the thread wake-ups of small requests at a rate that is too low to keep a store warm. */
 
 import { nowMs, pause } from '../lib/figures.ts'
+import { wakeUpsOf } from '../lib/usage.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { Client, newObject, type StoredObject } from '../s3/client.ts'
 import type { Connection } from '../s3/connection.ts'
@@ -15,6 +16,11 @@ export interface LightLoad {
   readonly getMs: readonly number[]
   /** The servers' CPU time for each request, which includes what they use at rest. */
   readonly cpuMs: number
+}
+
+export interface WakeUps {
+  readonly put: number
+  readonly get: number
 }
 
 /** Puts and gets alternate, and move from endpoint to endpoint. A get reads the object of the put before it. */
@@ -38,6 +44,26 @@ async function loadOne(store: S3Store, prefix: string, seconds: number, startMs:
   // Searching for the processes would delay the other stores' last requests.
   await pause(500)
   return { putMs, getMs, cpuMs: ((cpuOfStore(store) - startCpu) * 1000) / sent }
+}
+
+/** Thread wake-ups for each request, which include those at rest. Each store gets only puts, and then only gets. */
+export async function wakeUpsUnderLightLoad(stores: readonly S3Store[], seconds: number): Promise<WakeUps[]> {
+  const ofStore = (store: S3Store, at: number): Promise<WakeUps> =>
+    new Client(store).connected(store.endpoints.length, async (connections) => {
+      const pids = Object.values(store.pids)
+      const objects = Array.from({ length: seconds * requestsPerSecond }, (_, n) => newObject('wake-ups', n, 4096))
+      const count = async (method: 'put' | 'get'): Promise<number> => {
+        const [before, startMs] = [wakeUpsOf(pids), nowMs()]
+        for (const [sent, { path, payload }] of objects.entries()) {
+          await (connections[sent % connections.length] as Connection)[method](path, payload)
+          await pause(Math.max(0, startMs + (sent + 1) * intervalMs - nowMs()))
+        }
+        return (wakeUpsOf(pids) - before) / objects.length
+      }
+      await pause((at * intervalMs) / stores.length)
+      return { put: await count('put'), get: await count('get') }
+    })
+  return await Promise.all(stores.map(ofStore))
 }
 
 /**

@@ -7,7 +7,7 @@ import { type Cell, type CellFigures, CellRunner } from '../s3/cells.ts'
 import { codedIngest } from './coded.ts'
 import { codedFile } from './coded-file.ts'
 import { ofEncrypted, ofManyKeys } from './everyday.ts'
-import { lightLoad, requestsPerSecond } from './light-load.ts'
+import { lightLoad, requestsPerSecond, wakeUpsUnderLightLoad } from './light-load.ts'
 import { codedOnLimitedLinks, onLimitedLinks } from './links.ts'
 import { parts, type Plan, type Row } from './plan.ts'
 import { ofRanges } from './ranges.ts'
@@ -45,11 +45,14 @@ async function atRest(stores: readonly S3Store[], { restSeconds, seconds }: Plan
 
 async function underLightLoad(stores: readonly S3Store[], { seconds }: Plan): Promise<Row[]> {
   const loads = await lightLoad(stores, 'light', seconds * 10)
+  const wakeUps = await wakeUpsUnderLightLoad(stores, seconds * 10)
   const name = `${requestsPerSecond} a second`
   return [
     { name: `${name}, get ms`, values: loads.map(({ getMs }) => median(getMs)) },
     { name: `${name}, put ms`, values: loads.map(({ putMs }) => median(putMs)) },
     { name: `${name}, CPU ms`, values: loads.map(({ cpuMs }) => cpuMs) },
+    { name: `${name}, wake-ups a get`, values: wakeUps.map(({ get }) => get) },
+    { name: `${name}, wake-ups a put`, values: wakeUps.map(({ put }) => put) },
   ]
 }
 

@@ -35,6 +35,7 @@ requires('minio', 'openssl', { namespaces: hasNamespaces() }).describe('bench li
     expect(await bench('--layout', 'one')).to.include.members([
       'at rest, MiB',
       '10 a second, get ms',
+      '10 a second, wake-ups a put',
       'put-4m-8, a second',
       'after 1 idle s, first put ms',
       'range-4k beyond 2 GiB, CPU ms',

@@ -1,6 +1,7 @@
 /** The interfaces between the replicator (Raft, its log and transport) and the state machine with its controllers. */
 
 import type { Effect, Reply } from '../../core/meta/schema/commands.ts'
+import type { Entry } from '../../core/raft/types.ts'
 import type { ReportedLocation } from '../../model/disks/machine.ts'
 import type { DatedMark, Mark } from '../../model/history/mark.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -132,6 +133,9 @@ export interface PeerMark {
   readonly isOutgrown: boolean
 }
 
+/** `index` is that of the last of the `entries`. */
+export type AppliedHandler = (index: number, results: readonly AppliedReply[], entries: readonly Entry[]) => void
+
 export interface Replicator {
   /** `diedMs`: wall time at which the previous process last ran; 0 after a clean shutdown. */
   start(diedMs?: number): Promise<void>
@@ -187,7 +191,7 @@ export interface Replicator {
    */
   onLeadership(handler: (term: number | undefined, loss?: LeaderLoss) => void): void
   /** Called after every applied group, in order, on every node. */
-  onApplied(handler: (index: number, results: readonly AppliedReply[]) => void): void
+  onApplied(handler: AppliedHandler): void
   /** Called once on a fatal error, such as a failed write. The node has stopped voting and serving. */
   onFatal(handler: (reason: Error) => void): void
 }

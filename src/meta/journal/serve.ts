@@ -5,6 +5,7 @@
  * no commit. If the log is compacted past it, it must begin a new journal. An idle node sends nothing.
  */
 
+import { afterPendingInput } from '../../base/async/pause-aware-clock.ts'
 import { withTimeout } from '../../base/async/timeout.ts'
 import { emptyBytes } from '../../base/bytes.ts'
 import { encode } from '../../base/schema.ts'
@@ -71,7 +72,8 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
     return isExpected ? [firstBase, ...readers.indexes()] : readers.indexes()
   }
   let groups = 0
-  deps.replicator.onApplied(() => {
+  deps.replicator.onApplied((_index, _results, entries) => {
+    streamDeps.entries.applied(entries)
     // A witness has no state, and so knows no cluster.
     if (++groups % savedEveryGroups === 0 && deps.machine.cluster() !== undefined) saveCheckpoint(deps, saved)
     for (const outlet of running) outlet.applied()
@@ -157,7 +159,8 @@ class JournalStream {
   }
 
   applied(): void {
-    if (this.#isAsked) this.#wake()
+    // The replies to the entries' callers go first.
+    if (this.#isAsked) afterPendingInput(this.#deps.env.clock, () => this.#wake())
   }
 
   fail(error: StoreError): void {

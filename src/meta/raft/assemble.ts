@@ -12,7 +12,7 @@ import type { Message } from '../../core/raft/messages.ts'
 import { idleHeartbeatTicks } from '../../core/raft/idle.ts'
 import { isWitness } from '../../core/raft/membership/membership.ts'
 import { Raft } from '../../core/raft/raft.ts'
-import type { ClusterConfig, Member, RaftLimits } from '../../core/raft/types.ts'
+import type { ClusterConfig, Entry, Member, RaftLimits } from '../../core/raft/types.ts'
 import type { Formation } from '../peers/formation.ts'
 import { type Identity, type LogFormat, logFormats } from '../common/identity.ts'
 import { divergedFile } from '../common/repair-files.ts'
@@ -29,7 +29,7 @@ import type { SpaceWatch } from './free-space.ts'
 import { reportedIndex, retainedAfter } from '../../core/raft/log/retention.ts'
 import { Snapshots } from './snapshots.ts'
 import { Transport } from '../peers/transport.ts'
-import type { AppliedEntry, AppliedReply, StateMachine } from '../common/types.ts'
+import type { AppliedReply, StateMachine } from '../common/types.ts'
 import { WitnessMachine } from '../state/witness-machine.ts'
 import { PeerHistories } from '../peers/peer-histories.ts'
 
@@ -70,7 +70,7 @@ export interface LaunchHost {
   use(step: (core: Raft) => void): void
   pump(): void
   receive(messages: readonly Message[]): void
-  applied(entries: readonly AppliedEntry[], results: readonly AppliedReply[]): void
+  applied(entries: readonly Entry[], results: readonly AppliedReply[]): void
   /** True after a fatal error. */
   failed(): boolean
   /** True after a fatal error or a stop. */

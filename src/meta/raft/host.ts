@@ -14,7 +14,7 @@ import type { Env } from '../../ports/env.ts'
 import type { NetServer } from '../../ports/net.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import type { Raft } from '../../core/raft/raft.ts'
-import { type ConfigAt, defaultRaftLimits, type RaftLimits } from '../../core/raft/types.ts'
+import { type ConfigAt, defaultRaftLimits, type Entry, type RaftLimits } from '../../core/raft/types.ts'
 import type { Reply } from '../../core/meta/schema/commands.ts'
 import type { Ready } from '../../core/raft/ready.ts'
 import type { Caller } from '../rpc/callers.ts'
@@ -33,7 +33,7 @@ import { TimeoutPace } from '../peers/timeout-pace.ts'
 import { Ticker } from './ticker.ts'
 import { unknownOutcome, Waiters } from './waiters.ts'
 import type {
-  AppliedEntry,
+  AppliedHandler,
   AppliedReply,
   PeerMark,
   Replicator,
@@ -70,7 +70,7 @@ class RaftHost implements RaftReplicator {
   readonly #space: SpaceWatch
   readonly #probe: LogProbe
   readonly #leaderWatch: LeaderWatch
-  readonly #appliedHandlers: ((index: number, results: readonly AppliedReply[]) => void)[] = []
+  readonly #appliedHandlers: AppliedHandler[] = []
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
   readonly #housekeeping: Housekeeping
   #onMembers: (() => void) | undefined
@@ -157,7 +157,7 @@ class RaftHost implements RaftReplicator {
     this.#leaderWatch.onChange(handler)
   }
 
-  onApplied(handler: (index: number, results: readonly AppliedReply[]) => void): void {
+  onApplied(handler: AppliedHandler): void {
     this.#appliedHandlers.push(handler)
   }
 
@@ -356,11 +356,11 @@ class RaftHost implements RaftReplicator {
     for (const { to, term } of ready.snapshots) running.pipelines.run(() => running.snapshots.send(to, term))
   }
 
-  #applied(entries: readonly AppliedEntry[], results: readonly AppliedReply[]): void {
+  #applied(entries: readonly Entry[], results: readonly AppliedReply[]): void {
     this.#waiters.applied(entries, results)
     const last = entries.at(-1)?.index
     if (last === undefined) return
-    for (const handler of this.#appliedHandlers) handler(last, results)
+    for (const handler of this.#appliedHandlers) handler(last, results, entries)
   }
 
   #serving(): Running | undefined {

@@ -52,7 +52,7 @@ export interface PipelineHost {
   /** Reports the state's digest at checkpoint `index`. */
   checkpoint(index: number, digest: number): void
   /** Called after every applied group, in order. */
-  applied(entries: readonly AppliedEntry[], results: readonly AppliedReply[]): void
+  applied(entries: readonly Entry[], results: readonly AppliedReply[]): void
   /** Runs `step` on the core and schedules the resulting work. */
   use(step: (core: Raft) => void): void
   /** Runs the core's pending work now. */
@@ -71,7 +71,7 @@ export class Pipelines {
   readonly #tasks = new Set<Promise<void>>()
   #machineQueue: Promise<void> = Promise.resolve()
   #compacting = false
-  #idleTicks = 0
+  #appendedMs = Number.NEGATIVE_INFINITY
   #hasUpgradedNames = false
 
   constructor(host: PipelineHost) {
@@ -126,7 +126,7 @@ export class Pipelines {
   }
 
   #append(task: AppendTask): void {
-    this.#idleTicks = 0
+    this.#appendedMs = this.#host.env.clock.monotonicMs()
     if (!task.mustSync) {
       this.#appended(task)
       return
@@ -168,10 +168,10 @@ export class Pipelines {
       // Groups end at checkpoints, where the state digest is taken.
       const end = checkpointEnd(next, task.last)
       const group = task.entries?.slice(next - task.first, end + 1 - task.first)
-      const entries = (group ?? (await store.read(next, end, limits.applyBytes))).map(toApplied)
+      const entries = group ?? (await store.read(next, end, limits.applyBytes))
       const last = entries.at(-1)?.index
       if (last === undefined) throw new StoreError('DATA_LOST', `apply: entry ${next} is not in the raft log`)
-      const results = await machine.apply(entries)
+      const results = await machine.apply(entries.map(toApplied))
       next = last + 1
       if (this.#host.failed()) return
       if (last % checkpointEntries === 0) this.#host.checkpoint(last, machine.digest())
@@ -243,8 +243,10 @@ export class Pipelines {
   tick(): void {
     // The state may have become durable since the last group.
     this.#compactIfLarge()
-    if (!this.#host.store.watermarkBehind || ++this.#idleTicks < idleTicks) return
-    this.#idleTicks = 0
+    const { store, env, tickMs } = this.#host
+    const nowMs = env.clock.monotonicMs()
+    if (!store.watermarkBehind || nowMs - this.#appendedMs < idleTicks * tickMs) return
+    this.#appendedMs = nowMs
     this.run(() => this.#closeWatermark())
   }
 

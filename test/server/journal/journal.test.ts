@@ -99,7 +99,8 @@ describe('the journal of a member', () => {
     onMachine({ raft: { compactEntries: 20, trailingEntries: 5, retainBytes: 0 } }, async (machine, cluster) => {
       machine.disks[0]!.device.stall(15_000)
       const startMs = cluster.world.nowMs
-      await machine.put(60)
+      // More entries than the meta node keeps in memory for the journal.
+      await machine.put(150)
       assert.ok(cluster.world.nowMs - startMs < 5000)
       await cluster.until('a new backup is stored', () => machine.names('.hfb').length === 2)
       await machine.put(2)

@@ -74,10 +74,14 @@ export function expectHeartbeat(state: RaftState, id: string): void {
 /** A follower's timer leaves a heartbeat this much time to be late. */
 const graceTicks = 2
 
-/** Ticks until the next one that must be on time; at least 1. Infinite for the only member, which has no timeout. */
+/**
+ * Ticks until the next one that must be on time; at least 1. The only member has no heartbeat and no timeout. While its
+ * log grows, it wakes only for the host's checks of the disk.
+ */
 export function ticksUntilDue(state: RaftState): number {
+  const isAlone = state.role === 'leader' && state.progress.size === 0
+  if (isAlone) return isIdle(state) ? Number.POSITIVE_INFINITY : state.electionTicks
   if (!isIdle(state)) return 1
-  if (state.role === 'leader' && state.progress.size === 0) return Number.POSITIVE_INFINITY
   const interval = heartbeatInterval(state)
   if (state.role === 'leader') return Math.max(1, interval - state.heartbeatElapsed)
   // Short of the election timeout, because a host cannot tell how many of these ticks it spent paused.

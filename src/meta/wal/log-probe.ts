@@ -43,7 +43,8 @@ export class LogProbe {
   /** `append`: identifies the append in flight, if any. */
   tick(elapsedMs: number, append: number | undefined, isFull: boolean): void {
     this.#sinceProbeMs += elapsedMs
-    this.#appendMs = append !== undefined && append === this.#append ? this.#appendMs + elapsedMs : 0
+    // A new append may have begun right after the last tick.
+    this.#appendMs = append === undefined ? 0 : (append === this.#append ? this.#appendMs : 0) + elapsedMs
     this.#append = append
     // One at a time, because each hung write holds an I/O thread.
     if (this.#writing === undefined && this.#sinceProbeMs >= everyMs) this.#writing = this.#probe()

@@ -1,6 +1,8 @@
-/** How often an idle member wakes, and what it still notices. Real host, virtual time. */
+/** How often an idle or lightly loaded member wakes, and what it still notices. Real host, virtual time. */
 
 import { expect } from 'chai'
+import { utf8 } from '../../../src/base/bytes.ts'
+import type { RaftLog } from '../../../src/meta/wal/types.ts'
 import { Cluster, type Host } from '../raft-cluster.ts'
 
 async function idle(ids: readonly string[]): Promise<{ cluster: Cluster; leader: Host }> {
@@ -13,7 +15,7 @@ async function idle(ids: readonly string[]): Promise<{ cluster: Cluster; leader:
   return { cluster, leader }
 }
 
-async function timersIn(cluster: Cluster, { env: { clock } }: Host, spanMs: number): Promise<number> {
+async function timersDuring({ env: { clock } }: Host, work: () => Promise<void>): Promise<number> {
   const after = clock.after.bind(clock)
   let fired = 0
   clock.after = (delayMs, handler) =>
@@ -21,12 +23,52 @@ async function timersIn(cluster: Cluster, { env: { clock } }: Host, spanMs: numb
       fired++
       handler()
     })
-  await cluster.run(spanMs)
+  await work()
   clock.after = after
   return fired
 }
 
+const timersIn = (cluster: Cluster, host: Host, spanMs: number): Promise<number> =>
+  timersDuring(host, () => cluster.run(spanMs))
+
+async function proposeTenASecond(cluster: Cluster, leader: Host, count: number): Promise<void> {
+  for (let sent = 0; sent < count; sent++) {
+    const dueMs = cluster.world.nowMs + 100
+    await cluster.propose(leader, 'x')
+    await cluster.run(dueMs - cluster.world.nowMs)
+  }
+}
+
 const faultOf = (host: Host): string | undefined => host.running.status().peers[0]?.logFault
+
+describe('the only raft member under light load', () => {
+  it('wakes four times a second, and closes its watermark only when the load has ended', async () => {
+    const { cluster, leader } = await idle(['m1'])
+    const log = leader.running.log() as RaftLog
+    const closeWatermark = log.closeWatermark.bind(log)
+    let closed = 0
+    log.closeWatermark = (commit) => closeWatermark(commit).then(() => void closed++)
+    expect(await timersDuring(leader, () => proposeTenASecond(cluster, leader, 100))).to.be.within(39, 41)
+    expect([closed, log.watermarkBehind]).to.deep.equal([0, true])
+    await cluster.run(420)
+    expect([closed, log.watermarkBehind]).to.deep.equal([1, false])
+    await cluster.run(1000)
+    expect(await timersIn(cluster, leader, 20_000)).to.be.within(6, 8)
+  })
+
+  it('reports a hung append within 5 s', async () => {
+    for (let count = 10; count < 15; count++) {
+      const { cluster, leader } = await idle(['m1'])
+      await proposeTenASecond(cluster, leader, count)
+      leader.device.stall(60_000)
+      leader.running.propose(utf8('hung')).catch(() => undefined)
+      await cluster.run(4700)
+      expect(faultOf(leader)).to.equal(undefined)
+      await cluster.run(301)
+      expect(faultOf(leader)).to.equal('hung')
+    }
+  })
+})
 
 describe('an idle raft member', () => {
   it('wakes only for its drive while it is the only one, and serves at once', async () => {

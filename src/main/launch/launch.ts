@@ -17,6 +17,7 @@ import { processName } from './process-name.ts'
 import type * as Programs from './programs.ts'
 import {
   allowMoreShapes,
+  keepShortJobsOnThread,
   optimizeEarly,
   resetHeapFlags,
   scavengeOnOneThread,
@@ -85,6 +86,7 @@ export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
     // These wait, because V8 rejects a code cache that was made with other flags. That includes those of Node's modules.
     setTimeout(stopPretenuring, serverLoadMs).unref()
     setTimeout(allowMoreShapes, serverStartMs).unref()
+    setTimeout(keepShortJobsOnThread, serverStartMs).unref()
     setTimeout(optimizeEarly, periodicWorkMs).unref()
     await programs.releaseIdleMemory()
   }

@@ -50,6 +50,14 @@ export function allowMoreShapes(): void {
   if (hasMidTier) setFlags('--max-valid-polymorphic-map-count=10')
 }
 
+/**
+ * Baseline code takes less time to compile than to hand to another thread, and so does freeing the memory of a mid-tier
+ * job. A process with few requests keeps compiling for a long time.
+ */
+export function keepShortJobsOnThread(): void {
+  if (hasMidTier) setFlags('--no-concurrent-sparkplug --no-maglev-destroy-on-background')
+}
+
 /** Few young objects survive, so helper threads cost more than they save, above all when processes share busy cores. */
 export function scavengeOnOneThread(): void {
   setFlags('--no-parallel-scavenge')

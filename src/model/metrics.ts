@@ -36,7 +36,7 @@ export const metricTable = {
   holdfast_clock_timestamp_seconds: gauge('all', 'Wall clock of the node, as Unix time.'),
   holdfast_event_loop_delay_seconds: latency(
     'all',
-    'Event loop delay, sampled ten times a second, or every 1 to 3 s in an idle process.',
+    'Event loop delay, sampled up to ten times a second in a busy process, and every 1 to 3 s in an idle one.',
   ),
   holdfast_log_dropped_lines_total: counter('all', 'Log lines dropped because stderr failed or was not read.'),
   holdfast_metrics_dropped_total: counter('all', 'Observations dropped because there were too many series.'),

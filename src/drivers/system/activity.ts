@@ -1,4 +1,4 @@
-/** One timer for everything that samples this process. It slows down while the process is idle. */
+/** One timer for everything that samples this process. Its pace follows the process's CPU use. */
 
 const busySampleMs = 100
 /** The time over which CPU use is measured, and the first interval of an idle process's samples. */
@@ -43,7 +43,13 @@ export function followIdleness(): (spanMs: number, cpuShare: number) => number {
   }
 }
 
-/** Calls `onSample` ten times a second, or every 1 to 3 s in an idle process. Does not keep the process alive. */
+/** A busy process takes a sample for each 50 ms of CPU time. */
+export function sampleIntervalMs(cpuShare: number, idleMs: number): number {
+  if (cpuShare < idleShare) return Math.min(idleSampleMaxMs, Math.max(windowMs, idleMs / 2))
+  return Math.max(busySampleMs, (windowMs * idleShare) / cpuShare)
+}
+
+/** Calls `onSample` up to ten times a second, and at least every 3 s. Does not keep the process alive. */
 export function watchActivity(onSample: (sample: ActivitySample) => void): void {
   if (listeners.push(onSample) > 1) return
   let window = { startMs: performance.now(), cpuMs: cpuMs() }
@@ -51,7 +57,7 @@ export function watchActivity(onSample: (sample: ActivitySample) => void): void 
   let idleMs = 0
   const idleAfter = followIdleness()
   const wait = (): void => {
-    const waitMs = cpuShare < idleShare ? Math.min(idleSampleMaxMs, Math.max(windowMs, idleMs / 2)) : busySampleMs
+    const waitMs = sampleIntervalMs(cpuShare, idleMs)
     setTimeout(sample, waitMs, performance.now() + waitMs).unref()
   }
   const sample = (dueMs: number): void => {

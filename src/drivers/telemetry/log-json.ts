@@ -138,7 +138,8 @@ export function createJsonLog(options: JsonLogOptions): Log {
 const pipeBatchBytes = 4096
 /** Each write to a file wakes a thread. */
 const fileBatchBytes = 64 * 1024
-const batchMs = 100
+/** Longer than the gaps of a light load, whose lines would otherwise each take a timer and a write. */
+const batchMs = 1000
 
 /** A log for an event per request, which writes several lines with one system call. `flush` it before the exit. */
 export function createBatchedLog(fields: LogFields): { readonly log: Log; flush(): void } {

@@ -13,7 +13,7 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Kv, KvEntry, KvRange, KvSnapshot } from '../../ports/kv.ts'
 
 /** Delay before a flush, unless a caller is waiting for it. */
-const flushDelayMs = 200
+const flushDelayMs = 1000
 /** A batch this large is written without waiting for more. */
 const flushBytes = 1024 * 1024
 /** Apply waits while more than this is not written. */

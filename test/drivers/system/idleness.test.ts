@@ -1,7 +1,15 @@
 /** When a process counts as idle. */
 
 import { expect } from 'chai'
-import { followIdleness } from '../../../src/drivers/system/activity.ts'
+import { followIdleness, sampleIntervalMs } from '../../../src/drivers/system/activity.ts'
+
+describe('the samples of a process', () => {
+  it('follow its CPU use', () => {
+    const intervals = [0.01, 0.05, 0.1, 0.5, 2].map((cpuShare) => sampleIntervalMs(cpuShare, 0))
+    expect(intervals).to.deep.equal([1000, 1000, 500, 100, 100])
+    expect(sampleIntervalMs(0.01, 60_000)).to.equal(3000)
+  })
+})
 
 describe('a pause of a process', () => {
   it('is idle at once after a start or a short task, and only after a minute if there was load', () => {

@@ -3,6 +3,7 @@
 import { Writable } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect } from 'chai'
+import { createBatchedLog, redirectLog } from '../../../src/drivers/telemetry/log-json.ts'
 import { backlogMax, LogOutput } from '../../../src/drivers/telemetry/log-output.ts'
 import { shell } from '../../support/processes.ts'
 
@@ -54,5 +55,24 @@ describe('log output', () => {
       ['works again', undefined],
       ['log lines were dropped', 6],
     ])
+  })
+})
+
+describe('the batched log', () => {
+  it('writes the lines of a second together', () => {
+    const writes: string[] = []
+    redirectLog('batched', (text) => writes.push(text))
+    const { log } = createBatchedLog({ by: 'batched' })
+    const real = globalThis.setTimeout
+    const timers: [fire: () => void, delayMs: number][] = []
+    Object.assign(globalThis, { setTimeout: (...timer: [() => void, number]) => (timers.push(timer), { unref() {} }) })
+    try {
+      for (let line = 0; line < 10; line++) log.info('request')
+    } finally {
+      globalThis.setTimeout = real
+    }
+    expect([writes, timers.map(([, delayMs]) => delayMs)]).to.deep.equal([[], [1000]])
+    timers[0]?.[0]()
+    expect(writes.map((text) => text.trim().split('\n').length)).to.deep.equal([10])
   })
 })

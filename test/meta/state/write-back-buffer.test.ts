@@ -14,7 +14,7 @@ import { id, LocalLog, memoryStores, openMachine } from '../kit.ts'
 import { turns } from '../../support/turns.ts'
 
 /** How long writes are buffered. */
-const gatherMs = 200
+const gatherMs = 1000
 
 async function settle(): Promise<void> {
   await turns(10)
@@ -98,7 +98,9 @@ describe('meta machine: write-back buffer', () => {
   it('writes buffered changes as one batch, and later changes as the next', async () => {
     const { stores, clock, machine, log, bucket } = await slow()
     for (const number of [1, 2, 3]) await bucket(number)
-    clock.advance(gatherMs)
+    clock.advance(gatherMs - 1)
+    expect(stores.batches).to.have.length(0)
+    clock.advance(1)
     await bucket(4)
     clock.advance(gatherMs)
     expect([stores.batches.length, stores.waiting]).to.deep.equal([1, 1])

@@ -6,6 +6,8 @@ import { buffer } from 'node:stream/consumers'
 import { expect } from 'chai'
 import { workersOf } from '../../bench/lib/usage.ts'
 import { Client, newObject } from '../../bench/s3/client.ts'
+import { Connection } from '../../bench/s3/connection.ts'
+import { Signer } from '../../bench/s3/signer.ts'
 import { until } from '../support/processes.ts'
 import { sendRaw } from '../support/s3/requests.ts'
 import {
@@ -24,6 +26,8 @@ describe('real processes: a single process under load', () => {
   let a: TestMachine
   let puts = 0
   const workers = (): number[] => workersOf(a.running.pid)
+  const held = (pid: number): number => connectionsHeld(pid, a.port + 80)
+  const haveMoved = (): boolean => workers().filter((pid) => held(pid) >= 4).length === 2 && held(a.running.pid) === 0
   const log = (): string => readFileSync(`${a.dir}/logs/gateway.log`, 'utf8')
 
   async function expectAllPutsCounted(): Promise<void> {
@@ -44,8 +48,6 @@ describe('real processes: a single process under load', () => {
     expect(a.running.output()).to.include('up to 2 workers')
     expect(workers()).to.eql([])
     const load = fullLoad(accessOf(a))
-    const held = (pid: number): number => connectionsHeld(pid, a.port + 80)
-    const haveMoved = (): boolean => workers().filter((pid) => held(pid) >= 4).length === 2 && held(a.running.pid) === 0
     await load.whileWaiting(until('the workers have all connections', haveMoved))
     puts += load.puts()
     await expectAllPutsCounted()
@@ -57,16 +59,21 @@ describe('real processes: a single process under load', () => {
 
   it('ends a quiet worker only after its download, its idle connection and its event listener', async () => {
     const access = accessOf(a)
-    const download = await openAnswer(access, large.path)
-    const listener = await listenForEvents(access, 'late')
-    await new Client(access).connected(1, async ([idle]) => {
-      await idle!.getRange(large.path, large.payload, 0, 10)
-      expect(connectionsHeld(a.running.pid, a.port + 80)).to.equal(0)
-      await until('the workers are no longer needed', () => /ends idle workers.*"workers":0/.test(log()))
-      const { path, payload } = newObject('late', 0, 10)
-      expect(await idle!.put(path, payload)).to.match(/connection: close/i)
-      puts++
+    const load = fullLoad(access)
+    const opened = until('the workers have all connections', haveMoved).then(async () => {
+      const idle = new Connection(new Signer(access), access.endpoints[0]!, access.ca)
+      await idle.getRange(large.path, large.payload, 0, 10)
+      return { idle, download: await openAnswer(access, large.path), listener: await listenForEvents(access, 'late') }
     })
+    await load.whileWaiting(opened)
+    const { idle, download, listener } = await opened
+    const logged = log().length
+    expect(held(a.running.pid)).to.equal(0)
+    await until('the workers are no longer needed', () => /ends idle workers.*"workers":0/.test(log().slice(logged)))
+    const { path, payload } = newObject('late', 0, 10)
+    expect(await idle.put(path, payload)).to.match(/connection: close/i)
+    idle.close()
+    puts += load.puts() + 1
     expect(await buffer(download)).to.have.length(large.payload.bytes)
     await until('the listener has the event', () => listener.text().includes('late'))
     listener.close()

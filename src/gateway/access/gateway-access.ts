@@ -81,12 +81,17 @@ export class Denied extends S3Error {
 
 type AccessStore = Pick<Store, 'access' | 'buckets'>
 
+/** Calls `forgetBucket` in the gateway's other processes, and resolves when none has the old settings. Never rejects. */
+export type ShareChange = (bucket: string) => Promise<void>
+
 export class GatewayAccess {
   readonly #store: AccessStore
   readonly #signers: Signers
   readonly #buckets: RecentValues<KnownBucket>
+  readonly #shareChange: ShareChange | undefined
 
-  constructor(store: AccessStore, clock: Clock) {
+  constructor(store: AccessStore, clock: Clock, shareChange?: ShareChange) {
+    this.#shareChange = shareChange
     this.#store = store
     this.#signers = new Signers(store.access.gateway, clock)
     this.#buckets = new RecentValues(clock, (name, earlier) => loadBucket(store, name, earlier))
@@ -99,6 +104,10 @@ export class GatewayAccess {
   /** True if the bucket existed at its last lookup. */
   knowsBucket(name: string): boolean {
     return this.#buckets.has(name)
+  }
+
+  forgetBucket(name: string): void {
+    this.#buckets.drop(name)
   }
 
   authorizer(request: AuthorizerRequest): RequestAuthorizer {
@@ -124,7 +133,10 @@ export class GatewayAccess {
         )
       },
       ownerOfNewBucket: () => signer && ownerOfNewBucket(signer, bucketName, requestContext(request, signer)),
-      bucketChanged: () => this.#buckets.drop(bucketName),
+      bucketChanged: async () => {
+        this.forgetBucket(bucketName)
+        await this.#shareChange?.(bucketName)
+      },
       findUser: async (name) => (isUserName(name) ? this.#store.access.users.find(name) : undefined),
       visibleBuckets: async () => {
         const action = 's3:ListAllMyBuckets'

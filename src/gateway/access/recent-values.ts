@@ -8,7 +8,7 @@
 import { S3Error } from '../../core/s3/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 
-const freshMs = 1_000
+export const freshMs = 1_000
 /** From this age on, a use starts a reload without waiting for it. */
 const renewMs = 500
 /** Together these allow 400 fruitless lookups a second. */

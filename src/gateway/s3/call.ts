@@ -61,8 +61,8 @@ export interface Authorizer {
   usesBucket(): Promise<boolean>
   /** The owner that the request's bucket gets if the caller creates it. */
   ownerOfNewBucket(): Owner | undefined
-  /** Drops the cached settings of the request's bucket. Call it after changing them. */
-  bucketChanged(): void
+  /** Drops the cached settings of the request's bucket, in all workers. Call it after changing them. Never rejects. */
+  bucketChanged(): Promise<void>
   findUser(name: string): Promise<Owner | undefined>
 }
 

@@ -8,7 +8,7 @@ import { listenRawWeb, rawWebAdvice, type WebOptions, type WebServer } from '../
 import { createDigests } from '../../drivers/digests/digests.ts'
 import { HashThreads } from '../../drivers/digests/hash-threads.ts'
 import { createBatchedLog } from '../../drivers/telemetry/log-json.ts'
-import { GatewayAccess } from '../../gateway/access/gateway-access.ts'
+import { GatewayAccess, type ShareChange } from '../../gateway/access/gateway-access.ts'
 import { CallRecords } from '../../gateway/grpc/call-records.ts'
 import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
 import { withoutMinioAdmin } from '../../gateway/s3/minio/admin-routes.ts'
@@ -65,6 +65,7 @@ export interface Serving {
 
 export interface OwnServing extends Serving, Pick<WebServer, 'accept' | 'keepAlive' | 'rebalance' | 'shed'> {
   metrics(): string
+  forgetBucket(name: string): void
   /** Since the last call. */
   load(): WorkerLoad
   /** Like `stop`, for one process of a gateway that keeps running. It cuts no request short. */
@@ -79,6 +80,7 @@ export type ServingOverrides = Partial<
   Partial<Pick<WatchParts, 'isSupervised' | 'onReadiness'>> & {
     /** The metrics of all workers. */
     readonly allMetrics?: () => Promise<string>
+    readonly shareChange?: ShareChange
     /** Called before each S3 request. */
     readonly onRequest?: () => void
   }
@@ -135,7 +137,7 @@ async function listen(
   const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
   cleanups.add(() => accessLog?.flush())
   const site = followSite(published, settings)
-  const access = new GatewayAccess(store, env.clock)
+  const access = new GatewayAccess(store, env.clock, overrides.shareChange)
   const closing = new AbortController()
   const operations = [...s3Operations, ...minioOperations(env.clock, closing.signal)]
   const publicUrl = (): string | undefined => published()?.url
@@ -203,7 +205,15 @@ async function listen(
     return cleanups.run()
   }
   const { port, accept, keepAlive, rebalance, shed } = server
-  const web = { port, accept, keepAlive, rebalance, shed, load: loadMeter(server) }
+  const web = {
+    port,
+    accept,
+    keepAlive,
+    rebalance,
+    shed,
+    load: loadMeter(server),
+    forgetBucket: access.forgetBucket.bind(access),
+  }
   return { ...web, ready: (waitMs) => watch.start(waitMs), notReady, check, metrics, retire, leave }
 }
 

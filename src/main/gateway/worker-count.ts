@@ -24,6 +24,8 @@ export interface Pulse {
   readonly workers: number
   /** One for each of them, or that of the gateway's own process. Undefined for a worker that has not answered. */
   readonly loads: readonly (WorkerLoad | undefined)[]
+  /** Of the gateway's own process, if that can serve. */
+  readonly ownUtilization?: number | undefined
   /** How many more workers could start. It is called only when some are wanted. */
   readonly room: () => number
 }
@@ -64,24 +66,28 @@ function isBusy(load: WorkerLoad | undefined): boolean {
   return load === undefined || load.connections > (load.utilization > busyUtilization ? 1 : busyConnections)
 }
 
-function needOf(loads: Pulse['loads']): number {
-  let sum = 0
+function needOf({ loads, ownUtilization = 0 }: Pulse): number {
+  let [sum, allConnections] = [0, 0]
   for (const { utilization, connections } of loads.map((load) => load ?? { utilization: 1, connections: 2 })) {
     const need = Math.max(utilization / busyUtilization, connections / busyConnections) / quietShare
     sum += connections > 1 ? need : Math.min(need, 1)
+    allConnections += connections
   }
-  return sum <= ownShare ? 0 : Math.ceil(sum)
+  // Listings, for example, keep the nodes busy and leave the workers nearly idle.
+  const ownHasTime = ownUtilization <= quietShare * busyUtilization || allConnections <= 1
+  return sum <= ownShare && ownHasTime ? 0 : Math.ceil(sum)
 }
 
 /** Returns the number of workers that should take connections, and the history for the next pulse. */
 export function decideCount(
   before: LoadHistory,
-  { workers, loads, room }: Pulse,
+  pulse: Pulse,
   { min, max, quietPulses: quietPulsesMin }: CountLimits,
 ): { readonly wanted: number; readonly history: LoadHistory } {
+  const { workers, loads, room } = pulse
   if (workers < min) return { wanted: min, history: noHistory }
   const busyPulses = 2 * loads.filter(isBusy).length >= loads.length ? before.busyPulses + 1 : 0
-  const lastNeed = needOf(loads)
+  const lastNeed = needOf(pulse)
   if (busyPulses >= busyPulsesMin) {
     // A single worker would be as busy as the gateway's own process was.
     const missing = Math.min(max, Math.max(2, 2 * workers)) - workers

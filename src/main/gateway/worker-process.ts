@@ -35,6 +35,8 @@ export type WorkerRequest =
   | { readonly kind: 'ready'; readonly waitMs: number | undefined }
   | { readonly kind: 'scraped'; readonly text: string }
   | { readonly kind: 'pulse'; readonly wasChecked: boolean }
+  | { readonly kind: 'forget'; readonly bucket: string }
+  | { readonly kind: 'forgotten'; readonly change: number }
   | { readonly kind: 'keepAlive'; readonly isOn: boolean }
   | { readonly kind: 'connection' | 'metrics' | 'rebalance' | 'shed' | 'retire' | 'leave' | 'stop' }
 
@@ -50,6 +52,7 @@ export type WorkerMessage =
   | Reply
   | { readonly kind: 'loaded' }
   | { readonly kind: 'scrape' }
+  | { readonly kind: 'changed'; readonly bucket: string; readonly change: number }
   | { readonly kind: 'state'; readonly notReady: string | undefined }
 
 export interface WorkerParent {
@@ -57,6 +60,7 @@ export interface WorkerParent {
   readonly hasNodes: boolean
   relay(admitted: Admitted, from: WorkerProcess): void
   metrics(): Promise<string>
+  shareChange(bucket: string, from: WorkerProcess): Promise<void>
 }
 
 export const pulseMs = 1000
@@ -120,6 +124,10 @@ export class WorkerProcess implements Receiver {
   #follow(worker: Worker, parent: WorkerParent): void {
     this.#worker = worker
     const scrape = async (): Promise<unknown> => this.ask({ kind: 'scraped', text: await parent.metrics() })
+    const share = async (bucket: string, change: number): Promise<void> => {
+      await parent.shareChange(bucket, this)
+      this.tell({ kind: 'forgotten', change })
+    }
     // After any other error, its exit follows.
     worker.on('error', ({ message }: Error) => worker.process.pid === undefined && this.#end(message))
     worker.process.once('close', (code, signal) => this.#end(signal ?? `exit code ${code}`))
@@ -129,6 +137,7 @@ export class WorkerProcess implements Receiver {
       else if (message.kind === 'state') [this.notReady, this.#hasServed] = [message.notReady, true]
       else if (message.kind === 'admitted') parent.relay(message.admitted, this)
       else if (message.kind === 'scrape') scrape().catch(() => undefined)
+      else if (message.kind === 'changed') share(message.bucket, message.change).catch(() => undefined)
       else this.#waiting.get(message.id)?.(message)
     })
   }

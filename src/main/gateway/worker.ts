@@ -3,8 +3,10 @@
 import { closeSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
+import { withTimeout } from '../../base/async/timeout.ts'
 import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
+import { freshMs } from '../../gateway/access/recent-values.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { asStoreError } from '../../model/errors.ts'
 import { type OwnServing, startServing } from './serving.ts'
@@ -21,6 +23,9 @@ let scrape: Promise<string> | undefined
 let endScrape: ((text: string) => void) | undefined
 let sentState: { readonly notReady: string | undefined } | undefined
 let parentHeardMs = performance.now()
+/** The changes of buckets that the other processes have not confirmed yet. */
+const changes = new Map<number, () => void>()
+let lastChange = 0
 let drainMs = 0
 let leaving: Promise<void> | undefined
 
@@ -49,6 +54,14 @@ function allMetrics(): Promise<string> {
   return scrape
 }
 
+async function shareChange(bucket: string): Promise<void> {
+  const change = ++lastChange
+  const confirmed = new Promise<void>((resolve) => changes.set(change, resolve))
+  send({ kind: 'changed', bucket, change })
+  await withTimeout(clock, freshMs, confirmed, () => undefined)
+  changes.delete(change)
+}
+
 function attempt(step: () => void): void {
   try {
     step()
@@ -58,8 +71,8 @@ function attempt(step: () => void): void {
 }
 
 function protectNodes(): void {
-  // When memory runs out, the kernel would kill the largest process, which has the nodes.
-  attempt(() => writeFileSync('/proc/self/oom_score_adj', '1000'))
+  // When memory runs out, the kernel would kill the largest process, which has the nodes. A rehearsal has 1000.
+  attempt(() => writeFileSync('/proc/self/oom_score_adj', '800'))
   // A child inherits LevelDB's files. They would keep their space when deleted, and keep their disk from being unmounted.
   attempt(() => {
     for (const fd of readdirSync('/proc/self/fd').map(Number))
@@ -71,7 +84,7 @@ async function listen({ settings, worker, ticketKeys, isBesideNodes }: ListenReq
   if (isBesideNodes) protectNodes()
   drainMs = settings.drainMs
   const handed = { ticketKeys: Buffer.from(ticketKeys, 'hex') }
-  const overrides = { isSupervised, onReadiness: sendState, limits, allMetrics, handed }
+  const overrides = { isSupervised, onReadiness: sendState, limits, allMetrics, shareChange, handed }
   serving = await startServing(settings, { by: 'gateway', worker }, overrides)
 }
 
@@ -99,6 +112,10 @@ async function obey(request: WorkerRequest, socket: Socket | undefined): Promise
     case 'pulse':
       if (request.wasChecked) serving?.check()
       return serving?.load() ?? { utilization: 0, connections: 0 }
+    case 'forget':
+      return serving?.forgetBucket(request.bucket)
+    case 'forgotten':
+      return changes.get(request.change)?.()
     case 'keepAlive':
       return serving?.keepAlive(request.isOn)
     case 'shed':

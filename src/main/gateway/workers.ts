@@ -16,6 +16,7 @@ import { createNodeClock } from '../../drivers/system/clock.ts'
 import { freeResources } from '../../drivers/system/resources.ts'
 import { mergeMetrics, sumMetrics } from '../../drivers/telemetry/merge-metrics.ts'
 import { type Admitted, RequestLimits } from '../../gateway/access/request-limits.ts'
+import { freshMs } from '../../gateway/access/recent-values.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
 import { type OwnServing, type Serving, startServing } from './serving.ts'
@@ -74,6 +75,7 @@ class Workers implements Serving, WorkerParent {
         handed: { ticketKeys: this.#ticketKeys },
         limits: this.#limits,
         allMetrics: () => this.metrics(),
+        shareChange: (bucket) => this.shareChange(bucket),
         onRequest: () => this.#sample(),
       })
       process.on(shedSignal, this.#shed)
@@ -130,7 +132,7 @@ class Workers implements Serving, WorkerParent {
     if (this.#phase !== 'running' || this.#in('starting').length > 0) return this.#replace()
     const serving = this.#serving()
     const loads = serving.length === 0 ? [ownLoad] : serving.map(({ load }) => load)
-    const pulse = { workers: serving.length, loads, room: () => this.#room() }
+    const pulse = { workers: serving.length, loads, ownUtilization: ownLoad?.utilization, room: () => this.#room() }
     const { wanted, history } = decideCount(this.#history, pulse, this.#counts)
     this.#history = history
     if (serving.length < this.#counts.min) this.#replace()
@@ -256,6 +258,13 @@ class Workers implements Serving, WorkerParent {
     if (from !== undefined) this.#limits.charge(admitted)
     for (const worker of this.#all)
       if (worker !== from && worker.phase !== 'starting') worker.tell({ kind: 'admitted', admitted })
+  }
+
+  async shareChange(bucket: string, from?: WorkerProcess): Promise<void> {
+    this.#own?.forgetBucket(bucket)
+    const others = [...this.#all].filter((worker) => worker !== from && worker.phase !== 'starting')
+    // The settings of a worker that does not answer have expired after this time.
+    await Promise.allSettled(others.map((worker) => worker.ask({ kind: 'forget', bucket }, freshMs)))
   }
 
   async metrics(): Promise<string> {

@@ -15,6 +15,8 @@ interface Demand {
   readonly cores: number
   readonly connections: number
   readonly room?: number
+  /** What the nodes take of the gateway's own process. */
+  readonly nodes?: number
 }
 
 const busy = { cores: 100, connections: 64 }
@@ -34,7 +36,12 @@ function loadsOf({ cores, connections }: Demand, workers: number): WorkerLoad[] 
 function countsOf(limits: CountLimits, demands: readonly Demand[], workers = limits.min): number[] {
   let history = noHistory
   return demands.map((demand) => {
-    const pulse = { workers, loads: loadsOf(demand, workers), room: () => demand.room ?? 64 }
+    const pulse = {
+      workers,
+      loads: loadsOf(demand, workers),
+      ownUtilization: demand.nodes,
+      room: () => demand.room ?? 64,
+    }
     ;({ wanted: workers, history } = decideCount(history, pulse, limits))
     return workers
   })
@@ -69,6 +76,11 @@ describe('the number of gateway workers', () => {
     expect(countsOf(single, [idle, busy, idle], 4)).to.eql([4, 4, 0])
     expect(countsOf(single, repeated(3, { cores: 0.6, connections: 64 }), 4)).to.eql([4, 4, 2])
     expect(countsOf({ ...single, min: 1 }, repeated(3, idle), 4)).to.eql([4, 4, 1])
+  })
+
+  it('keeps one worker while the requests keep the nodes busy', () => {
+    expect(countsOf(single, repeated(3, { cores: 0.1, connections: 8, nodes: 0.8 }), 2)).to.eql([2, 2, 1])
+    expect(countsOf(single, repeated(3, { cores: 0.1, connections: 1, nodes: 0.8 }), 2)).to.eql([2, 2, 0])
   })
 
   it('leaves room for the other processes', () => {

@@ -73,7 +73,7 @@ async function create(call: S3Call, config: BucketConfig): Promise<void> {
     await call.store.buckets.create(call.bucketName, { owner: call.ownerOfNewBucket(), config, signal: call.signal })
   } catch (error) {
     if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
-    call.bucketChanged()
+    await call.bucketChanged()
     const { owner } = await call.bucket()
     const isOwn = owner === undefined ? await call.allows({ action: 's3:ListBucket' }) : isSameUser(owner, call.user)
     if (!isOwn && !(await call.usesBucket())) {
@@ -82,7 +82,7 @@ async function create(call: S3Call, config: BucketConfig): Promise<void> {
     }
     await checkExisting(call, config)
   } finally {
-    call.bucketChanged()
+    await call.bucketChanged()
   }
 }
 

@@ -22,7 +22,7 @@ async function deleteBucket(call: S3Call): Promise<S3Response> {
   try {
     await call.store.buckets.delete(call.bucketName, { signal: call.signal })
   } finally {
-    call.bucketChanged()
+    await call.bucketChanged()
   }
   return { status: 204 }
 }

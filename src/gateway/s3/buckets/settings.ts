@@ -254,7 +254,7 @@ async function configure(call: S3Call, wanted: BucketChange): Promise<void> {
   try {
     await call.store.buckets.configure(call.bucketName, change, { signal: call.signal })
   } finally {
-    call.bucketChanged()
+    await call.bucketChanged()
   }
 }
 

@@ -242,7 +242,7 @@ describes files, units and profiles. The default and the range are in parenthese
         ['`HOLDFAST_LANE`', '`off`: the process uses gRPC instead of the [TCP lane](../formats/lane.md)'],
         [
           '`HOLDFAST_SOCKET_DIR`',
-          'an absolute path for the [Unix sockets](../formats/lane.md#unix-socket) of one machine, or `off`; `server` defaults to a directory in `TMPDIR`',
+          'an absolute path for the [Unix sockets](../formats/lane.md#unix-socket) of one machine, or `off`; `server` defaults to a directory in `TMPDIR`, or in `/dev/shm` if that is read-only',
         ],
       ],
     ),

@@ -87,6 +87,7 @@ const alone = [
   'drain',
   'drills',
   'endpoint-cuts',
+  'growing-container',
   'history',
   'kubernetes-kubelet',
   'large',

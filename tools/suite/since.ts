@@ -53,6 +53,7 @@ export const rows: Readonly<Record<string, Row>> = {
   'src/main/archiver': row('archive'),
   'src/main/rehearsal': row('ageing archive/rehearsal export'),
   'src/main/export': row('export'),
+  'src/main/gateway': row(`${servers} security s3 endpoint containers/growing-container`),
   'src/main/nbd': row('volumes'),
   'src/main/service': row('package install/install-server install/systemd-setup'),
   'src/meta': row(metadata, ['plain', 'partitions', 'members', 'recovery'], olderReleases),

@@ -85,8 +85,16 @@ export const savedServerOptions: readonly ConfigOption[] = [
     ...list('disk', 'DIR', 'one directory on each disk; default: those of the last start, or "disk" in --data'),
     form: 'words',
   },
-  flag('single', 'run in one process; with --init, only S3 and the console are open to other hosts'),
-  text('gateway-workers', 'N|auto', 'processes that serve S3; auto is one for every 2 cores and 2 GiB', 'auto'),
+  flag(
+    'single',
+    'run in one process, which adds gateway workers under load; with --init, only S3 and the console are open to other hosts',
+  ),
+  text(
+    'gateway-workers',
+    'N|auto',
+    'processes that serve S3; auto follows the load, up to one for every 2 cores and 2 GiB; with --single, N is the most, and 1 keeps one process',
+    'auto',
+  ),
   text(
     'storage-processes',
     'N|auto',

@@ -67,7 +67,7 @@ export const s3Options = table(
   localDisk,
   text('write', 'all|quorum|one', 'replicas that are synced before a write is answered', 'quorum'),
   text('workers', 'N', 'processes that share the port', '1'),
-  text('initial-workers', 'N', 'start only this many workers, and the others when these are busy'),
+  text('initial-workers', 'N', 'keep only this many workers, and run the others while the load needs them'),
   { ...text('access-log', 'on|off', 'write a JSON line on stderr for each request', 'on'), type: 'switch' },
   text(
     'drain-delay',

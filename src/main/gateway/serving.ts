@@ -20,8 +20,10 @@ import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import type { ProcessName } from '../../model/tasks/tasks.ts'
 import type { Clock } from '../../ports/clock.ts'
-import type { LogFields } from '../../ports/log.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Log, LogFields } from '../../ports/log.ts'
 import type { Sample } from '../../ports/metrics.ts'
+import type { RawWebHandler } from '../../ports/web.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
@@ -117,31 +119,52 @@ function loadMeter({ connections }: WebServer): () => WorkerLoad {
   }
 }
 
+function preceded(onRequest: (() => void) | undefined, s3: S3Server): RawWebHandler {
+  return (request) => {
+    onRequest?.()
+    return s3.answer(request)
+  }
+}
+
+function openAccessLog(fields: LogFields, cleanups: Cleanups): Log {
+  const batched = createBatchedLog(fields)
+  cleanups.add(() => batched.flush())
+  return batched.log
+}
+
+function openClient(
+  env: Env,
+  { connection: { meta }, zone, write }: ServingSettings,
+  process: () => ProcessName,
+  cleanups: Cleanups,
+): { members: MemberAddresses; store: Store; meter: UsageMeter } {
+  const members = new MemberAddresses(meta)
+  const store = createClient(env, { meta, members, zone, write, gatherBytes, reports: 'gateway', process })
+  cleanups.add(() => store.close())
+  const meter = new UsageMeter(env, (report) => store.usage.report(report))
+  cleanups.add(() => meter.close())
+  return { members, store, meter }
+}
+
 async function listen(
   settings: ServingSettings,
   fields: LogFields,
   overrides: ServingOverrides,
   cleanups: Cleanups,
 ): Promise<Omit<OwnServing, 'stop'>> {
-  const { connection, region, zone, write } = settings
+  const { connection, region, write } = settings
   const published = followPublic(settings.serverDir)
   const { env, certificate, contextFor, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
-  const members = new MemberAddresses(connection.meta)
   const ownName = (): ProcessName => processOf(settings, server.port, fields)
-  const client = { meta: connection.meta, members, zone, write, gatherBytes, process: ownName }
-  const store: Store = createClient({ ...env, log: overrides.log ?? env.log }, { ...client, reports: 'gateway' })
-  cleanups.add(() => store.close())
-  const meter = new UsageMeter(env, (report) => store.usage.report(report))
-  cleanups.add(() => meter.close())
+  const { members, store, meter } = openClient({ ...env, log: overrides.log ?? env.log }, settings, ownName, cleanups)
   const limits = overrides.limits ?? new RequestLimits(env.clock)
-  const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
-  cleanups.add(() => accessLog?.flush())
+  const accessLog = settings.hasAccessLog ? openAccessLog(fields, cleanups) : undefined
   const site = followSite(published, settings)
   const access = new GatewayAccess(store, env.clock, overrides.shareChange)
   const closing = new AbortController()
   const operations = [...s3Operations, ...minioOperations(env.clock, closing.signal)]
   const publicUrl = (): string | undefined => published()?.url
-  const parts = { store, access, site, region, publicUrl, operations, cors: s3Cors, accessLog: accessLog?.log }
+  const parts = { store, access, site, region, publicUrl, operations, cors: s3Cors, accessLog }
   const digests = await openDigests(env.clock, cleanups)
   const isDefaultOrigin = settings.defaultOrigins && minioOriginTest(settings.defaultOrigins)
   const s3 = new S3Server({ ...env, ...parts, meter, limits, ...digests, isDefaultOrigin, ...overrides })
@@ -163,10 +186,7 @@ async function listen(
   const check = (): string | undefined => watch.check()
   const metrics = (): string => env.metrics.render()
   const ready = (): boolean => check() === undefined
-  const answer = withoutMinioAdmin((request) => {
-    overrides.onRequest?.()
-    return s3.answer(request)
-  }, parts)
+  const answer = withoutMinioAdmin(preceded(overrides.onRequest, s3), parts)
   const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
     notReady: check,

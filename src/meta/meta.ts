@@ -17,6 +17,7 @@ import { Guard } from './access/guard.ts'
 import { capabilityHooks } from './capability/hooks.ts'
 import { Control } from './control/control.ts'
 import { EnrollmentService } from './enrollment/service.ts'
+import type { MachineSessions } from './enrollment/sessions.ts'
 import { Handover } from './handover/handover.ts'
 import { serveJournal } from './journal/serve.ts'
 import { serveBackups } from './recovery/backup.ts'
@@ -74,6 +75,8 @@ export interface MetaNode {
   applied(): { readonly index: number; readonly digest: number }
   /** The stored value of a key of the state as applied. */
   peek(key: Uint8Array): Uint8Array | undefined
+  /** The supervisors that check in. A simulated one reports here. */
+  readonly machineSessions: MachineSessions
   /** Replicates a command for which the simulator cannot make the call, such as a join, which needs certificates. */
   propose(command: Command): Promise<Reply>
   /** Called once on a fatal error. */
@@ -144,7 +147,13 @@ class Node implements MetaNode {
     const archiveChanges = (this.#archiveChanges = new ArchiveChanges(this.#machine))
     this.#control = new Control(
       this.#env,
-      { ...parts, time: this.#time, archiveChanges, machineRequests: () => this.#enrollment.requests },
+      {
+        ...parts,
+        time: this.#time,
+        archiveChanges,
+        machineRequests: () => this.#enrollment.requests,
+        isMachinePresent: (machine) => this.machineSessions.isPresent(machine),
+      },
       config,
     )
     const usageDeps = { ...parts, env: this.#env, control: this.#control, time: this.#time }
@@ -332,6 +341,10 @@ class Node implements MetaNode {
 
   applied(): { readonly index: number; readonly digest: number } {
     return { index: this.#machine.appliedIndex(), digest: this.#machine.digest() }
+  }
+
+  get machineSessions(): MachineSessions {
+    return this.#enrollment.sessions
   }
 
   peek(key: Uint8Array): Uint8Array | undefined {

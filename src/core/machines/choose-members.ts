@@ -3,7 +3,7 @@
  *
  * Invariants: at most one member is joining. A voter is removed only if it is lost, or if it is retiring and the wanted
  * number of others vote. No removal leaves the cluster without a reachable majority. A member that belongs to no
- * machine is counted, and never removed.
+ * machine is counted, and never removed. A witness machine votes while two full members stay and no third can join.
  */
 
 import type { NodeId, ZoneId } from '../../model/ids.ts'
@@ -24,7 +24,9 @@ export interface MemberFacts {
 export interface MachineFacts {
   readonly name: string
   readonly zone: ZoneId
-  /** It is a running `server` machine in service, on which a new meta node could start now. */
+  /** Its member can only be a witness. */
+  readonly isWitness: boolean
+  /** It is a running server or witness in service, on which a new meta node could start now. */
   readonly isEligible: boolean
   /** An operator is removing it. */
   readonly isLeaving: boolean
@@ -59,8 +61,11 @@ export type RemovalCause = 'lost' | 'stalled' | 'retired'
 export type MemberStep =
   /** Gives the machine a new member id. `replaces` then retires. */
   | { readonly kind: 'choose'; readonly machine: string; readonly replaces?: NodeId }
-  /** Adds its meta node as a learner. Raft's leader promotes it when it has caught up. */
-  | { readonly kind: 'add'; readonly machine: string }
+  /**
+   * Adds its meta node as a witness, or as a learner that Raft's leader promotes when it has caught up. `replaces` leaves
+   * when it gets its vote.
+   */
+  | { readonly kind: 'add'; readonly machine: string; readonly replaces?: NodeId }
   /** Records that its meta node votes. */
   | { readonly kind: 'confirm'; readonly machine: string }
   /** Takes its meta node out of the configuration. */
@@ -74,11 +79,11 @@ export type MemberStep =
 /** Undefined if there is nothing to do now. */
 export function nextStep(facts: ClusterFacts): MemberStep | undefined {
   const { members, machines } = facts
-  if (machines.length === 0 || members.some(({ role }) => role === 'witness')) return undefined
+  if (!choosesMembers(facts)) return undefined
   const joiner = machines.find((one) => isJoining(facts, one))
   const repair = dropFormer(facts, joiner === undefined) ?? removeLost(facts)
   if (repair !== undefined) return repair
-  if (joiner !== undefined) return followJoiner(facts, joiner)
+  if (joiner !== undefined) return joiner.isWitness ? followWitness(facts, joiner) : followJoiner(facts, joiner)
   // An operator is adding it.
   if (members.some(({ role }) => role === 'learner')) return undefined
   const plan = settledPlan(facts)
@@ -88,10 +93,16 @@ export function nextStep(facts: ClusterFacts): MemberStep | undefined {
   const staying = stayingVoters(facts)
   if (staying.length < plan.count) {
     const candidate = bestCandidate(facts, staying)
-    return candidate && { kind: 'choose', machine: candidate.name }
+    return candidate === undefined ? settleWitness(facts) : { kind: 'choose', machine: candidate.name }
   }
   if (staying.length < votersOf(facts).length) return removeRetiring(facts, staying)
   return facts.isPaused ? undefined : (replaceDown(facts, staying) ?? spreadOverZones(facts, staying))
+}
+
+/** False without machines, and beside a witness that belongs to none. An operator then changes the members. */
+export function choosesMembers(facts: ClusterFacts): boolean {
+  const witness = witnessOf(facts)
+  return facts.machines.length > 0 && (witness === undefined || machineOf(facts, witness) !== undefined)
 }
 
 /** The plan for `count` voters. If there are more, it retires those that are missed least. */
@@ -105,9 +116,18 @@ export function planFor(facts: ClusterFacts, count: number): MemberPlan {
   }
 }
 
-/** The machines that could take a member now. */
+/** The machines that could take a full member now. */
 export function candidatesOf({ machines }: ClusterFacts): MachineFacts[] {
-  return machines.filter(({ isEligible, isLeaving, member }) => isEligible && !isLeaving && member === undefined)
+  return machines.filter((one) => !one.isWitness && isFree(one))
+}
+
+/** The machines that could take a witness now, the best first. */
+export function spareWitnessesOf({ machines }: ClusterFacts): MachineFacts[] {
+  return machines.filter((one) => one.isWitness && isFree(one)).sort((a, b) => a.stalls - b.stalls)
+}
+
+function isFree({ isEligible, isLeaving, member }: MachineFacts): boolean {
+  return isEligible && !isLeaving && member === undefined
 }
 
 /** How many more of these voters may fail. Negative if the reachable ones are no majority. */
@@ -131,6 +151,10 @@ function votersOf({ members }: ClusterFacts): MemberFacts[] {
   return members.filter(({ role }) => role === 'voter')
 }
 
+function witnessOf({ members }: ClusterFacts): MemberFacts | undefined {
+  return members.find(({ role }) => role === 'witness')
+}
+
 function stayingVoters(facts: ClusterFacts): MemberFacts[] {
   return votersOf(facts).filter((voter) => {
     const machine = machineOf(facts, voter)
@@ -145,8 +169,8 @@ function dropFormer(facts: ClusterFacts, mayChoose: boolean): MemberStep | undef
   )
   if (former === undefined) return undefined
   const { name: machine, isLost, isEligible, isLeaving } = former
-  const isWanted = stayingVoters(facts).length < facts.plan.count
-  const isQuiet = mayChoose && facts.members.every(({ role }) => role === 'voter')
+  const isWanted = !former.isWitness && stayingVoters(facts).length < facts.plan.count
+  const isQuiet = mayChoose && facts.members.every(({ role }) => role !== 'learner')
   return { kind: isLost && isEligible && !isLeaving && isWanted && isQuiet ? 'choose' : 'clear', machine }
 }
 
@@ -164,7 +188,8 @@ function removeLost(facts: ClusterFacts): MemberStep | undefined {
 
 function removal(facts: ClusterFacts, member: MemberFacts, cause: RemovalCause): MemberStep | undefined {
   const machine = machineOf(facts, member)
-  if (machine === undefined || spareOf(votersOf(facts).filter((voter) => voter !== member)) < 0) return undefined
+  const rest = facts.members.filter((one) => one !== member && one.role !== 'learner')
+  if (machine === undefined || spareOf(rest) < 0 || rest.every(({ role }) => role === 'witness')) return undefined
   return member.id === facts.leader ? { kind: 'transfer' } : { kind: 'remove', machine: machine.name, cause }
 }
 
@@ -176,7 +201,39 @@ function followJoiner(facts: ClusterFacts, joiner: MachineFacts): MemberStep | u
   if (member !== undefined)
     return isStalled || isUnwanted ? removal(facts, member, isStalled ? 'stalled' : 'retired') : undefined
   if (isStalled || isUnwanted) return { kind: 'clear', machine }
-  return facts.members.some(({ role }) => role === 'learner') ? undefined : { kind: 'add', machine }
+  if (facts.members.some(({ role }) => role === 'learner')) return undefined
+  const witness = votersOf(facts).length === 2 ? witnessOf(facts) : undefined
+  return { kind: 'add', machine, ...(witness && { replaces: witness.id }) }
+}
+
+/** True if two full members stay, and no other server could take a third. One more may be leaving. */
+function needsWitness(facts: ClusterFacts): boolean {
+  return stayingVoters(facts).length === 2 && votersOf(facts).length <= 3 && candidatesOf(facts).length === 0
+}
+
+function followWitness(facts: ClusterFacts, joiner: MachineFacts): MemberStep | undefined {
+  const { name: machine, isStalled, isLeaving } = joiner
+  if (memberOf(facts, joiner) !== undefined) return { kind: 'confirm', machine }
+  if (isStalled || isLeaving || !needsWitness(facts)) return { kind: 'clear', machine }
+  const staying = stayingVoters(facts)
+  const leaving = votersOf(facts).find((voter) => !staying.includes(voter))
+  // The new witness has no entries, so it cannot make up for a member that is down.
+  if (spareOf(staying) < 0 || facts.members.some(({ role }) => role === 'learner')) return undefined
+  if (leaving?.id === facts.leader) return { kind: 'transfer' }
+  return { kind: 'add', machine, ...(leaving && { replaces: leaving.id }) }
+}
+
+/** No server can take another full member. */
+function settleWitness(facts: ClusterFacts): MemberStep | undefined {
+  const witness = witnessOf(facts)
+  const [spare] = spareWitnessesOf(facts)
+  if (witness === undefined) {
+    const isDue = spare !== undefined && needsWitness(facts) && spareOf(stayingVoters(facts)) === 0
+    return isDue ? { kind: 'choose', machine: spare.name } : undefined
+  }
+  const isReplaced = spare !== undefined && !facts.isPaused && (witness.downMs ?? 0) >= replaceAfterMs
+  // Beside one full member it could only stop the cluster.
+  return isReplaced || votersOf(facts).length === 1 ? removal(facts, witness, 'retired') : undefined
 }
 
 /**

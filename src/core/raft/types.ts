@@ -61,10 +61,10 @@ export interface ClusterConfig {
 
 /** A requested membership change. Voters change through a joint configuration, learners directly. */
 export type MemberChange =
-  /** Adds a learner (`role: 'learner'`), or a witness beside exactly two voters. */
-  | { readonly kind: 'add'; readonly member: Member }
-  /** Makes a learner a voter. */
-  | { readonly kind: 'promote'; readonly id: NodeId }
+  /** Adds a learner (`role: 'learner'`), or a witness beside exactly two voters. A third voter `replaces` leaves with it. */
+  | { readonly kind: 'add'; readonly member: Member; readonly replaces?: NodeId | undefined }
+  /** Makes a learner a voter. The witness `replaces` leaves in the same change. */
+  | { readonly kind: 'promote'; readonly id: NodeId; readonly replaces?: NodeId | undefined }
   | { readonly kind: 'remove'; readonly id: NodeId }
   /** Changes a member's addresses. */
   | { readonly kind: 'move'; readonly id: NodeId; readonly addresses: readonly string[] }

@@ -157,9 +157,10 @@ export interface Replicator {
   /**
    * Adds the node at `address` as a learner and promotes it once it has caught up. A witness votes at once. Resolves
    * with true when the node votes, or false if it is still catching up after `waitMs`. Rejects with CONDITION_FAILED or
-   * INVALID_ARGUMENT if the change is not possible, or like `propose`.
+   * INVALID_ARGUMENT if the change is not possible, or like `propose`. The member `replaces` leaves when the node gets its
+   * vote: the witness for a third full member, or a third full member for a witness.
    */
-  addMember(id: NodeId, address: string, waitMs?: number): Promise<boolean>
+  addMember(id: NodeId, address: string, waitMs?: number, replaces?: NodeId): Promise<boolean>
   removeMember(id: NodeId): Promise<void>
   /** Appends an entry and waits a few seconds for the voters to store it. Those that do not then have a `logFault`. */
   proveLogs?(): Promise<void>

@@ -404,8 +404,8 @@ class RaftHost implements RaftReplicator {
     })
   }
 
-  async addMember(id: NodeId, address: string, waitMs?: number): Promise<boolean> {
-    return await this.#mustServe().members.add(id, address, waitMs)
+  async addMember(id: NodeId, address: string, waitMs?: number, replaces?: NodeId): Promise<boolean> {
+    return await this.#mustServe().members.add(id, address, waitMs, replaces)
   }
 
   async removeMember(id: NodeId): Promise<void> {

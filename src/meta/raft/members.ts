@@ -149,18 +149,18 @@ export class Members {
   }
 
   /** See `Replicator.addMember`. */
-  async add(id: NodeId, address: string, waitMs: number = catchUpMs): Promise<boolean> {
+  async add(id: NodeId, address: string, waitMs: number = catchUpMs, replaces?: NodeId): Promise<boolean> {
     this.#mustLead()
     const doing = `add meta node ${id}`
     if (!isAddress(address)) throw new StoreError('INVALID_ARGUMENT', `${doing}: ${quote(address)} is not host:port`)
     if (this.#host.version() < membershipVersion) throw needsVersion(doing)
     const hello = await this.#hello(doing, id, address)
     this.#mustLead()
-    const member = this.#candidate(doing, id, address, hello)
+    const member = this.#candidate(doing, id, address, hello, replaces)
     this.#host.heardVersion(id, hello.versionMax || 1)
     if (this.#member(id) === undefined) {
       await this.#invite(doing, member, address)
-      await this.#change(doing, { kind: 'add', member })
+      await this.#change(doing, { kind: 'add', member, replaces })
     }
     const counts = (): true | undefined => {
       const role = this.#member(id)?.role
@@ -201,7 +201,7 @@ export class Members {
   }
 
   /** Validates the node's Hello and returns the member to add. */
-  #candidate(doing: string, id: NodeId, address: string, hello: Hello): Member {
+  #candidate(doing: string, id: NodeId, address: string, hello: Hello, replaces: NodeId | undefined): Member {
     const { self } = this.#host
     const refuse = (why: string): StoreError => new StoreError('CONDITION_FAILED', `${doing}: ${why}`)
     if (hello.node !== id || !isHexId(hello.incarnation)) {
@@ -223,7 +223,7 @@ export class Members {
         `its binary supports version ${hello.versionMax || 1}, the cluster runs ${this.#host.version()}: upgrade it`,
       )
     }
-    const { members } = this.#config
+    const members = this.#config.members.filter((member) => member.id !== replaces)
     const voters = members.filter((member) => member.role === 'voter')
     const witness = members.find((member) => member.role === 'witness')
     if (known === undefined && hello.witness && (voters.length !== 2 || members.length !== 2)) {
@@ -450,8 +450,10 @@ export class Members {
       const limitMs = config.raft.tickMs * config.raft.electionTicks + allowanceMs(this.#host.env.clock)
       if (round !== undefined && nowMs - round.startedMs <= limitMs && this.#canAppend(id)) {
         this.#rounds.delete(id)
+        // `add` admits a third full member beside a witness only as its replacement.
+        const replaces = this.#config.members.find((member) => member.role === 'witness')?.id
         this.#host.use((raft) => {
-          if (raft.change({ kind: 'promote', id }).ok)
+          if (raft.change({ kind: 'promote', id, replaces }).ok)
             env.log.info('a learner has caught up and becomes a voter', { id })
         })
         return

@@ -23,6 +23,7 @@ const tokenIds: Readonly<Record<MachineRole, string>> = {
 interface JoinOptions {
   readonly role?: MachineRole
   readonly storageIds?: readonly string[]
+  readonly storageCount?: number
 }
 
 export class Fleet {
@@ -92,13 +93,15 @@ export class Fleet {
     machine.startMeta(place.name)
     const authority = { cert: '', sealedKey: new Uint8Array(), certificateMs: 1, adminKeyId: '', s3KeyId: '' }
     await this.propose({ kind: 'importAuthority', nowMs: 0, ...authority })
-    for (const role of ['server', 'storage'] as const) {
-      const token = { id: tokenIds[role], secretHash: new Uint8Array(32), role, usesMax: 0, ttlMs: 86_400_000 * 365 }
-      await this.propose({ kind: 'createToken', nowMs: 0, ...token })
-    }
+    for (const role of ['server', 'storage'] as const) await this.createToken(role)
     await this.enroll(machine)
     this.#supervise().catch((error: unknown) => this.#context.fail(error))
     return machine
+  }
+
+  async createToken(role: MachineRole): Promise<void> {
+    const token = { id: tokenIds[role], secretHash: new Uint8Array(32), role, usesMax: 0, ttlMs: 86_400_000 * 365 }
+    await this.propose({ kind: 'createToken', nowMs: 0, ...token })
   }
 
   async join(place: MachinePlace, options: JoinOptions = {}): Promise<SimMachine> {
@@ -110,9 +113,9 @@ export class Fleet {
   /** It brings its meta node, if it has one. */
   async enroll(
     { place, publicKey, meta }: SimMachine,
-    { role = 'server', storageIds = [] }: JoinOptions = {},
+    { role = 'server', storageIds = [], ...count }: JoinOptions = {},
   ): Promise<void> {
-    const nodes = { storageIds, metaId: meta?.host.id ?? '', replacesKey: new Uint8Array() }
+    const nodes = { ...count, storageIds, metaId: meta?.host.id ?? '', replacesKey: new Uint8Array() }
     const location = { ...place, port: firstPort, s3Names: [] }
     await this.propose({ kind: 'joinMachine', nowMs: 0, tokenId: tokenIds[role], publicKey, ...location, ...nodes })
   }
@@ -138,6 +141,7 @@ export class Fleet {
       for (const machine of this.machines) {
         if (!machine.isRunning || (machine !== leader && (machine.isCutOff || leader.isCutOff))) continue
         const record = records.find(({ publicKey }) => equalBytes(publicKey, machine.publicKey))
+        if (record?.role === 'witness') this.#node?.machineSessions.take(record, record.name)
         const report = record && machine.follow(record, this.#members)
         if (report !== undefined) this.#node?.propose(report).catch(() => undefined)
         if (this.#node?.peek(machineKeys.retired(machine.publicKey)) !== undefined) machine.crash()

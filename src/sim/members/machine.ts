@@ -56,11 +56,11 @@ export class SimMachine {
   }
 
   /** Starts an empty meta node. Without other members it creates a cluster. */
-  startMeta(id: string): void {
+  startMeta(id: string, witness = false): void {
     const { address } = this
     const { name: machine, zone } = this.place
     const peers = [...this.#members.filter((one) => one.address !== address), { id, address }]
-    const own = { id, listen: address, advertise: [address], peers, machine, zone, gcGraceMs: 900_000 }
+    const own = { id, listen: address, advertise: [address], peers, machine, zone, witness, gcGraceMs: 900_000 }
     this.meta = new MetaHost(this.#context, { ...metaConfig(0, 1, this.#timers), ...own }, diskTimes, {})
     // The leader may remove it at any time, and then it exits.
     this.meta.removed = true
@@ -75,7 +75,7 @@ export class SimMachine {
     if (this.meta?.host.id !== member?.id) this.loseMeta()
     if (member === undefined || this.meta !== undefined) return undefined
     if (member.state === 'member') return { kind: 'noteLostMember', nowMs: 0, publicKey: this.publicKey, id: member.id }
-    if (!this.isPortTaken) this.startMeta(member.id)
+    if (!this.isPortTaken) this.startMeta(member.id, record.role === 'witness')
     return undefined
   }
 

@@ -35,7 +35,7 @@ class Model implements ClusterFacts {
 
   join(zone: string): void {
     const name = String.fromCharCode(97 + this.machines.length)
-    const flags = { isEligible: true, isLeaving: false, isLost: false, isStalled: false }
+    const flags = { isWitness: false, isEligible: true, isLeaving: false, isLost: false, isStalled: false }
     this.machines.push({ name, zone, stalls: 0, member: undefined, ...flags })
   }
 

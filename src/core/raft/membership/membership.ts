@@ -1,6 +1,7 @@
 /**
  * Plans membership changes, one member at a time. Voters and witnesses change through a joint configuration. Learners
- * and addresses change directly, because they affect no quorum.
+ * and addresses change directly, because they affect no quorum. A witness and a third voter replace each other in one
+ * change, because the two voters between two changes could lose nobody.
  *
  * Invariants: there is always a voter. A witness accompanies two voters, or one while a dead voter is replaced.
  * `leaveJoint(plan)` is the requested configuration.
@@ -70,17 +71,17 @@ export function planChange(config: ClusterConfig, change: MemberChange, facts: C
 }
 
 function planAny(config: ClusterConfig, change: MemberChange, facts: ChangeFacts): Plan {
-  if (change.kind === 'add') return planAdd(config, change.member)
+  if (change.kind === 'add') return planAdd(config, change.member, change.replaces)
   const member = config.members.find(({ id }) => id === change.id)
   if (member === undefined) return { why: `${change.id} is not a member` }
-  if (change.kind === 'promote') return planPromote(config, member, facts)
+  if (change.kind === 'promote') return planPromote(config, member, facts, change.replaces)
   if (change.kind === 'remove') return planRemove(config, member, facts)
   if (change.addresses.length === 0) return { why: `${change.id} needs an address` }
   if (!change.addresses.every(isAddress)) return { why: `an address of ${change.id} is not host:port` }
   return { config: replace(config, { ...member, addresses: change.addresses }) }
 }
 
-function planAdd(config: ClusterConfig, member: Member): Plan {
+function planAdd(config: ClusterConfig, member: Member, replaces: NodeId | undefined): Plan {
   const { id, incarnation, addresses, role } = member
   if (id === '' || addresses.length === 0) return { why: 'a member needs an id and an address' }
   if (!addresses.every(isAddress)) return { why: `an address of ${id} is not host:port` }
@@ -93,21 +94,24 @@ function planAdd(config: ClusterConfig, member: Member): Plan {
   if (role !== 'witness') return { why: `${id} is added as a learner and promoted when it has caught up` }
   const witness = config.members.find((other) => other.role === 'witness')
   if (witness !== undefined) return { why: `${witness.id} is the witness already` }
-  const voters = votersOf(config).length
+  const joint = without({ members, outgoing: quorumMembersOf(config) }, replaces)
+  const voters = votersOf(joint).length
   if (voters !== 2) return { why: `a witness needs exactly two voters, and there are ${voters}` }
-  return { config: { members, outgoing: quorumMembersOf(config) } }
+  return { config: joint }
 }
 
-function planPromote(config: ClusterConfig, member: Member, facts: ChangeFacts): Plan {
+function planPromote(config: ClusterConfig, member: Member, facts: ChangeFacts, replaces: NodeId | undefined): Plan {
   const { id, role } = member
   if (role !== 'learner') return { why: `${id} is a ${role}, only a learner is promoted` }
   const witness = config.members.find((other) => other.role === 'witness')
-  if (witness !== undefined && votersOf(config).length >= 2) {
-    return { why: `a cluster with a witness can have only two voters: remove the witness ${witness.id} first` }
+  const displaced = votersOf(config).length >= 2 ? witness?.id : undefined
+  if (displaced !== undefined && displaced !== replaces) {
+    return { why: `a cluster with a witness can have only two voters: remove the witness ${displaced} first` }
   }
   const lag = facts.lag(id)
   if (lag !== undefined) return { why: `${id} is not ready to be a voter: ${lag}` }
-  return { config: { ...replace(config, { ...member, role: 'voter' }), outgoing: quorumMembersOf(config) } }
+  const promoted = replace(config, { ...member, role: 'voter' })
+  return { config: { ...without(promoted, displaced), outgoing: quorumMembersOf(config) } }
 }
 
 function planRemove(config: ClusterConfig, member: Member, facts: ChangeFacts): Plan {
@@ -115,13 +119,13 @@ function planRemove(config: ClusterConfig, member: Member, facts: ChangeFacts): 
   const outgoing = quorumMembersOf(config)
   if (role === 'learner')
     return { config: { members: config.members.filter((other) => other !== member), outgoing: [] } }
-  if (role === 'witness') return { config: { ...replace(config, { ...member, role: 'leaving-witness' }), outgoing } }
+  if (role === 'witness') return { config: { ...without(config, id), outgoing } }
   if (votersOf(config).length < 2) return { why: `${id} is the only voter` }
   const witness = config.members.find((other) => other.role === 'witness')
   if (witness !== undefined && !facts.silent(id)) {
     return { why: `${id} is alive and the witness ${witness.id} needs two voters: remove the witness first` }
   }
-  return { config: { ...replace(config, { ...member, role: 'leaving' }), outgoing } }
+  return { config: { ...without(config, id), outgoing } }
 }
 
 /** The configuration that a joint one leads to. */
@@ -136,6 +140,13 @@ function votersOf(config: ClusterConfig): NodeId[] {
 /** The voters and witnesses, which form the quorum outside a joint change. */
 function quorumMembersOf(config: ClusterConfig): NodeId[] {
   return config.members.filter(({ role }) => role === 'voter' || role === 'witness').map(({ id }) => id)
+}
+
+/** Marks the voter or witness `id` as leaving. */
+function without(config: ClusterConfig, id: NodeId | undefined): ClusterConfig {
+  const member = config.members.find((one) => one.id === id && one.role !== 'learner')
+  if (member === undefined) return config
+  return replace(config, { ...member, role: member.role === 'witness' ? 'leaving-witness' : 'leaving' })
 }
 
 function replace(config: ClusterConfig, member: Member): ClusterConfig {

@@ -69,7 +69,10 @@ export function findMachine(views: readonly MachineView[], name: string): Machin
 export function listMachines(sources: MachineSources): holdfast.v1.MachineList.$Properties {
   const { points, replicator } = sources.context
   const { count, leaving } = readMembership(points.records)
-  const isChosen = points.machines().length > 0 && !replicator.status().peers.some(({ role }) => role === 'witness')
+  const records = points.machines()
+  const isForeign = ({ id, role }: PeerStatus): boolean =>
+    role === 'witness' && !records.some(({ member }) => member?.id === id)
+  const isChosen = records.length > 0 && !replicator.status().peers.some(isForeign)
   const machines = machineViews(sources).map((view) => entryOf(sources.topology, view, leaving.includes(view.name)))
   return { machines, memberCount: isChosen ? count : 0 }
 }

@@ -8,7 +8,13 @@
  * last replicas, and never those on a running machine.
  */
 
-import { candidatesOf, spareOf } from '../../../core/machines/choose-members.ts'
+import {
+  candidatesOf,
+  choosesMembers,
+  type ClusterFacts,
+  type MemberFacts,
+  spareOf,
+} from '../../../core/machines/choose-members.ts'
 import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import { readMembership } from '../../../core/meta/members/execute.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -28,6 +34,13 @@ import {
 } from './machine-checks.ts'
 import { findMachine, machineViews } from './machine-list.ts'
 import { removeSeparateNodes } from './separate-removal.ts'
+
+/** True if `rest` are two running full members, and a witness machine that does not vote could join them. */
+function canWitnessJoin({ machines, members }: ClusterFacts, rest: readonly MemberFacts[]): boolean {
+  const isPair = rest.length === 2 && rest.every(({ role, downMs }) => role === 'voter' && downMs === undefined)
+  const spares = machines.filter(({ isWitness, member }) => isWitness && !members.some(({ id }) => id === member?.id))
+  return isPair && spares.some(({ isEligible, isLeaving }) => isEligible && !isLeaving)
+}
 
 function moving(leftBytes: number): string {
   const left = leftBytes > 0 ? `: ${Math.ceil(leftBytes / 2 ** 20)} MiB left` : ''
@@ -91,6 +104,7 @@ class Removal {
     const { name, role, joinedMs } = this.#record
     if (isUndecided(this.#parts, this.#nodes)) return { role, joinedMs, waitsFor: undecided }
     const isRunning = this.#nodes.some(({ health }) => health !== 'down')
+    if (isRunning && members.awaitsWitness) return { role, joinedMs, waitsFor: 'the witness has not reported yet' }
     if (isRunning && this.#isMoving()) {
       const disks = this.#nodes
         .flatMap(({ record }) => record.disks)
@@ -98,14 +112,15 @@ class Removal {
       return { role, joinedMs, waitsFor: moving(disks.reduce((sum, disk) => sum + (disk?.liveBytes ?? 0), 0)) }
     }
     const impact = await nodeAdmin.impact(this.#nodes, isRunning ? 'drain' : 'remove')
-    const data: Verdict = isRunning ? this.#judgeDrain(impact) : { harms: [] }
     return members.changing.run(async () => {
+      const data: Verdict = isRunning ? this.#judgeDrain(impact) : { harms: [] }
       if (this.#current.member !== undefined) await this.#parts.context.replicator.proveLogs?.()
       const member = this.#judgeMember(isRunning)
       const harms = [...data.harms, ...member.harms]
       if (!isRunning) checkLoss(name, impact.lost, this.#consent)
       if (harms.length > 0 && !this.#consent.force) {
-        throw refusal(name, `${harms.join('; ')}: join another machine first, or give --yes`)
+        const disks = data.harms.length > 0 && this.#leavesPairWithWitness() ? 'add disks to the others or ' : ''
+        throw refusal(name, `${harms.join('; ')}: ${disks}join another machine first, or give --yes`)
       }
       const waitsFor = data.waitsFor ?? member.waitsFor
       if (waitsFor === undefined) {
@@ -137,7 +152,7 @@ class Removal {
       stuck > 0 && `the other machines cannot hold all replicas of ${chunksText(stuck)}`,
       roomBytes < moveBytes && 'the other machines lack the space for its replicas',
       fewerZones > 0 && `${chunksText(fewerZones)} would be in fewer zones than --min-zones requires`,
-      lessSpread > 0 && `${chunksText(lessSpread)} would be on fewer machines`,
+      lessSpread > 0 && !this.#leavesPairWithWitness() && `${chunksText(lessSpread)} would be on fewer machines`,
       putsRefused !== '' && `new objects would be refused (${putsRefused})`,
       erasureRefused !== '' && erasureRefused,
     ].filter((harm) => harm !== false)
@@ -145,6 +160,15 @@ class Removal {
     // Until it drains, it receives new replicas.
     const isClosed = this.#nodes.every(({ record }) => record.mode === 'draining')
     return { harms, waitsFor: isDrained && isClosed ? undefined : moving(moveBytes) }
+  }
+
+  /** Two servers and a witness survive the loss of a machine, so it is no harm that replicas share machines there. */
+  #leavesPairWithWitness(): boolean {
+    const others = this.#parts.context.points.machines().filter(({ name }) => name !== this.#record.name)
+    const hasWitness = this.#parts.members
+      .facts()
+      .machines.some((one) => one.isWitness && one.isEligible && !one.isLeaving)
+    return hasWitness && others.filter(({ role }) => role === 'server').length === 2
   }
 
   /** The record as it is now. The member controller may have changed it during the scan. */
@@ -162,18 +186,20 @@ class Removal {
     const rest = facts.members.filter((one) => one !== own && one.role !== 'learner')
     const isAlive = !lostMember && (isRunning || own.downMs === undefined)
     const hasSuccessor =
-      rest.every(({ role }) => role !== 'witness') &&
+      choosesMembers(facts) &&
       (candidatesOf(facts).length > 0 || facts.machines.some((one) => one.member?.state === 'joining'))
-    if (isAlive && hasSuccessor && rest.length < facts.plan.count) {
+    const awaitsWitness = own.role === 'voter' && canWitnessJoin(facts, rest)
+    if (isAlive && (hasSuccessor || awaitsWitness) && rest.length < facts.plan.count) {
       return { harms: [], waitsFor: `another machine takes over from meta node ${own.id}` }
     }
-    if (rest.length === 0) throw refusal(name, 'it has the only meta node: join another server machine first')
+    if (rest.every(({ role }) => role === 'witness'))
+      throw refusal(name, 'it has the only meta node: join another server machine first')
     const down = rest.filter(({ downMs }) => downMs !== undefined).map(({ id }) => id)
     if (spareOf(rest) < 0) {
       throw refusal(name, `the meta nodes would lose their quorum: bring back or remove ${down.join(', ')} first`)
     }
     const left = `none of the remaining meta nodes (${rest.map(({ id }) => id).join(', ')}) could fail`
-    return { harms: isAlive && spareOf(rest) === 0 ? [left] : [] }
+    return { harms: isAlive && spareOf(rest) === 0 && !canWitnessJoin(facts, rest) ? [left] : [] }
   }
 
   async #begin(): Promise<void> {
@@ -196,7 +222,13 @@ class Removal {
       await replicator.transfer(undefined)
       throw notLeader(replicator)
     }
-    if (id !== undefined && replicator.status().peers.some((peer) => peer.id === id)) await replicator.removeMember(id)
+    const facts = members.facts()
+    const own = facts.members.find((one) => one.id === id)
+    const witness = choosesMembers(facts) ? facts.members.find(({ role }) => role === 'witness') : undefined
+    // Raft keeps a running full member while a witness votes.
+    if (witness !== undefined && own?.role === 'voter' && own.downMs === undefined)
+      await replicator.removeMember(witness.id)
+    if (own !== undefined) await replicator.removeMember(own.id)
     await members.propose({ kind: 'removeMachine', publicKey })
     log.info('machine removed', { machine: name })
   }

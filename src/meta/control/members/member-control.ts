@@ -6,7 +6,13 @@
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
-import { type ClusterFacts, type MemberStep, nextStep, planFor } from '../../../core/machines/choose-members.ts'
+import {
+  choosesMembers,
+  type ClusterFacts,
+  type MemberStep,
+  nextStep,
+  planFor,
+} from '../../../core/machines/choose-members.ts'
 import { unusedNodeId } from '../../../core/meta/machines/read.ts'
 import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import { readMembership } from '../../../core/meta/members/execute.ts'
@@ -71,7 +77,7 @@ export class MemberControl {
     return this.changing.run(async () => {
       const facts = this.facts()
       const advice = 'change its members with "holdfast meta add ID=HOST:PORT" and "holdfast meta remove ID"'
-      if (facts.machines.length === 0 || facts.members.some(({ role }) => role === 'witness')) {
+      if (!choosesMembers(facts)) {
         const why = facts.machines.length === 0 ? 'has no machine that runs "holdfast server"' : 'has a witness'
         throw new StoreError('CONDITION_FAILED', `this cluster ${why}: ${advice}`)
       }
@@ -83,6 +89,13 @@ export class MemberControl {
       }
       await this.propose({ kind: 'setMemberPlan', ...plan })
     })
+  }
+
+  /** True while a witness machine may still be looking for this leader. */
+  get awaitsWitness(): boolean {
+    const { points, startedMs, isMachinePresent } = this.#context
+    if (this.#context.nowMs() - startedMs >= settlingMs) return false
+    return points.machines().some((one) => one.role === 'witness' && isMachinePresent?.(one) === false)
   }
 
   /** True for a learner that was chosen moments ago. */
@@ -129,6 +142,7 @@ export class MemberControl {
         name,
         zone,
         member,
+        isWitness: record.role === 'witness',
         isEligible: this.#canRun(record, foreign) && nowMs >= (stall?.retryAtMs ?? 0),
         isLeaving: leaving.includes(name),
         stalls: stall?.count ?? 0,
@@ -140,8 +154,10 @@ export class MemberControl {
   }
 
   /** `foreign`: the members that belong to no record. One of them may run on this machine. */
-  #canRun({ name, role, host, port, isRevoked, storageIds }: MachineRecord, foreign: readonly PeerStatus[]): boolean {
-    if (role !== 'server' || isRevoked) return false
+  #canRun(record: MachineRecord, foreign: readonly PeerStatus[]): boolean {
+    const { name, role, host, port, isRevoked, storageIds } = record
+    if (role === 'storage' || isRevoked) return false
+    if (role === 'witness') return this.#context.isMachinePresent?.(record) === true
     const address = addressOf(host, port)
     if (foreign.some(({ addresses, machine }) => addresses.includes(address) || machine?.name === name)) return false
     const nodes = storageIds.flatMap((id) => this.#parts.topology.nodes.get(id) ?? [])
@@ -201,7 +217,7 @@ export class MemberControl {
         return log.info('meta member chosen', { machine, id: chosen, replaces: step.replaces })
       }
       case 'add':
-        return this.#add(id, addressOf(record.host, record.port))
+        return this.#add(id, addressOf(record.host, record.port), step.replaces)
       case 'confirm':
         await this.#setMember(record, id, 'member')
         this.#watch.stalls.delete(machine)
@@ -218,9 +234,9 @@ export class MemberControl {
     }
   }
 
-  async #add(id: NodeId, address: string): Promise<void> {
+  async #add(id: NodeId, address: string, replaces: NodeId | undefined): Promise<void> {
     try {
-      await this.#context.replicator.addMember(id, address, 0)
+      await this.#context.replicator.addMember(id, address, 0, replaces)
       this.#addFailure = undefined
     } catch (error) {
       this.#addFailure = { id, reason: asStoreError(error, 'add a meta node').message }
@@ -255,5 +271,7 @@ export class MemberControl {
 /** Undefined for a single machine, which has nothing to wait for. */
 function pollMsOf({ members, machines }: ClusterFacts): number | undefined {
   if (machines.some(({ member }) => member?.state === 'joining')) return joiningPollMs
+  // No event tells that the supervisor of a new witness has checked in.
+  if (members.length === 2 && machines.some(({ isWitness }) => isWitness)) return retryMs
   return members.length > 1 || machines.length > 1 ? idlePollMs : undefined
 }

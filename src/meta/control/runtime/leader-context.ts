@@ -9,6 +9,7 @@ import { AssertionError, brokenAssertionIn } from '../../../base/assert.ts'
 import { onAbort } from '../../../base/async/on-abort.ts'
 import { withTimeout } from '../../../base/async/timeout.ts'
 import { type Command, encodeCommand, type Reply } from '../../../core/meta/schema/commands.ts'
+import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import type { MetaConfig } from '../../../config/types.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
@@ -37,6 +38,8 @@ export interface ControlDeps {
   /** Absent where the controllers run without a node. */
   readonly time?: { readonly record: TimeRecord }
   readonly machineRequests?: () => Pick<MachineRequests, 'ask'>
+  /** True while the machine's supervisor checks in with this leader. */
+  readonly isMachinePresent?: (machine: MachineRecord) => boolean
   readonly archiveChanges?: { findings(wallMs: number): HealthFinding[] }
 }
 
@@ -59,6 +62,7 @@ export class LeaderContext {
   readonly points: MetaPoints
   readonly replicator: Replicator
   readonly machineRequests: ControlDeps['machineRequests']
+  readonly isMachinePresent: ControlDeps['isMachinePresent']
   readonly archiveChanges: ControlDeps['archiveChanges']
   readonly scans: ScanSteps = new ScanSteps(() => this.nowMs())
   readonly #machine: ControlDeps['machine']
@@ -88,6 +92,7 @@ export class LeaderContext {
     this.points = deps.machine.points
     this.replicator = deps.replicator
     this.machineRequests = deps.machineRequests
+    this.isMachinePresent = deps.isMachinePresent
     this.archiveChanges = deps.archiveChanges
     this.#machine = deps.machine
     this.#time = deps.time

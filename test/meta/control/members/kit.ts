@@ -28,6 +28,8 @@ export class Servers extends SimRun {
   readonly logs: LoggedEvent[] = []
   readonly fleet: Fleet
   readonly store: Store = this.connect()
+  /** The leader's configuration must never have fewer voters. */
+  votersMin = 0
   readonly #keys: string[] = []
 
   constructor(timers: Timers = slowTimers) {
@@ -47,6 +49,19 @@ export class Servers extends SimRun {
     await servers.healthy()
     await servers.put(4)
     return servers
+  }
+
+  /** The servers a and b, and the witness w. */
+  static async withWitness(timers?: Timers): Promise<Servers> {
+    const servers = await Servers.of('ab', timers)
+    await servers.joinWitness('w')
+    await servers.voters('a', 'b', 'w')
+    return servers
+  }
+
+  async joinWitness(name: string): Promise<void> {
+    await this.wait(this.fleet.createToken('witness'))
+    await this.wait(this.fleet.join(placeOf(name), { role: 'witness' }))
   }
 
   connect(): Store {
@@ -84,7 +99,8 @@ export class Servers extends SimRun {
   }
 
   healthy(): Promise<void> {
-    const running = this.fleet.machines.filter(({ isRunning }) => isRunning)
+    const witnesses = this.fleet.records.flatMap(({ role, name }) => (role === 'witness' ? name : []))
+    const running = this.fleet.machines.filter(({ isRunning, place }) => isRunning && !witnesses.includes(place.name))
     return this.eventually('the cluster is healthy', async () => {
       const { verdict, nodes } = await this.store.admin.status()
       const up = new Set(nodes.flatMap(({ health, machine }) => (health === 'up' ? machine : [])))
@@ -112,7 +128,10 @@ export class Servers extends SimRun {
     if (event.level === 'error') this.fail(new Error(`${event.event}: ${JSON.stringify(event.fields)}`))
   }
 
-  protected checkEvent(): void {}
+  protected checkEvent(): void {
+    const voters = this.votersMin === 0 ? [] : this.fleet.peers.filter(({ role }) => role !== 'learner')
+    if (voters.length > 0) expect(voters.length, 'voters').to.be.at.least(this.votersMin)
+  }
 
   protected steps(): Promise<void> {
     throw new Error('the test drives this run')

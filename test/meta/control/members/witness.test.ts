@@ -1,0 +1,93 @@
+/** Two servers and a witness machine: growing, shrinking and replacing, with the real nodes in virtual time. */
+
+import { expect } from 'chai'
+import { placeOf, Servers } from './kit.ts'
+
+describe('a witness machine', () => {
+  it('votes beside two servers, and keeps the quorum without either (server rule 9)', async () => {
+    const servers = await Servers.withWitness()
+    const { fleet, store } = servers
+    expect(fleet.peers.at(-1)).to.include({ id: 'w', role: 'witness' })
+    for (const name of 'ab') {
+      servers.machine(name).crash()
+      await servers.wait(store.buckets.create(`without-${name}`))
+      servers.machine(name).restart()
+      await servers.voters('a', 'b', 'w')
+      await servers.healthy()
+    }
+  })
+
+  it('gives way to a third server and returns for it, and three members vote all the time (server rule 9)', async () => {
+    const servers = await Servers.of('a')
+    const { fleet, store } = servers
+    await servers.wait(fleet.join(placeOf('b'), { storageCount: 2 }))
+    await servers.joinWitness('w')
+    await servers.voters('a', 'b', 'w')
+    servers.votersMin = 3
+    await servers.wait(fleet.join(placeOf('c')))
+    await servers.voters('a', 'b', 'c')
+    await servers.healthy()
+    await servers.put(4)
+    await servers.wait(store.admin.meta.transfer('c'))
+    await servers.wait(store.admin.machines.remove('c'))
+    await servers.voters('a', 'b', 'w-2')
+    await servers.expectReadable()
+  })
+
+  it('does not let the third server go if two disks would have to hold three replicas', async () => {
+    const servers = await Servers.of('abc')
+    await servers.joinWitness('w')
+    await servers.pass(60_000)
+    expect(await servers.refusal(servers.store.admin.machines.remove('c'))).to.match(
+      /remove c: the other machines cannot hold all replicas of 4 chunks: add disks to the others or join another/,
+    )
+    await servers.voters('a', 'b', 'c')
+  })
+
+  it('keeps the quorum while a dead server is replaced, before or after its removal', async () => {
+    for (const joinsFirst of [true, false]) {
+      const servers = await Servers.withWitness()
+      const { fleet, store } = servers
+      servers.machine('a').crash()
+      await servers.pass(60_000)
+      if (joinsFirst) await servers.wait(fleet.join(placeOf('c')))
+      await servers.pass(60_000)
+      await servers.wait(store.admin.machines.remove('a'))
+      if (!joinsFirst) {
+        await servers.voters('b')
+        await servers.wait(fleet.join(placeOf('c')))
+      }
+      await servers.voters('b', 'c', 'w-2')
+      await servers.healthy()
+      await servers.expectReadable()
+    }
+  })
+
+  it('is replaced when it is dead, and returns under a new id when it is empty (server rule 10)', async () => {
+    const servers = await Servers.withWitness()
+    const { fleet, store } = servers
+    servers.machine('w').loseMeta()
+    await servers.voters('a', 'b', 'w-2')
+    servers.machine('w').crash()
+    await servers.pass(60_000)
+    await servers.wait(store.admin.machines.remove('w'))
+    await servers.wait(fleet.join(placeOf('x'), { role: 'witness' }))
+    await servers.voters('a', 'b', 'x')
+  })
+
+  it('stays while a server returns with an empty directory (server rule 10)', async () => {
+    const servers = await Servers.withWitness()
+    servers.machine('b').loseMeta()
+    await servers.voters('a', 'b-2', 'w')
+  })
+
+  it('leaves with the second server, and only with consent', async () => {
+    const servers = await Servers.withWitness()
+    const { machines } = servers.store.admin
+    expect(await servers.refusal(machines.remove('w'))).to.include('none of the remaining meta nodes (a, b) could fail')
+    expect(await servers.refusal(machines.remove('b'))).to.include('none of the remaining meta nodes (a, w) could fail')
+    await servers.wait(machines.remove('b', { force: true }))
+    await servers.voters('a')
+    await servers.expectReadable()
+  })
+})

@@ -49,7 +49,7 @@ export const engine: readonly Mutant[] = [
     'void files',
   ]),
   mutant('engine: a lone batch is acknowledged without a sync', 'storage/engine/log/writer.js', crashes, [
-    'file.writeSynced(pieces, offset)',
+    'file.writeSynced([...writes.map(({ bytes }) => bytes), ...zeros], offset)',
     'Promise.all(writeRuns(file, writes))',
   ]),
   mutant('engine: a checkpoint omits buffered records', 'storage/engine/index/chunk-index.js', buffered, [

@@ -13,7 +13,7 @@ import { limits } from '../model/limits.ts'
 import { type holdfast, v1 } from '../wire/messages.ts'
 import { createBulkReads } from './read/bulk.ts'
 import { readChunk } from './read/chunk-read.ts'
-import { ChunkWrite, neededAcks } from './write/replicas/chunk-write.ts'
+import { ChunkWrite } from './write/replicas/chunk-write.ts'
 import { present } from './call/required-fields.ts'
 import { chunkOf, explainedOf } from './entries.ts'
 import type { ObjectDeps } from './objects.ts'
@@ -79,7 +79,7 @@ async function storeChunk(
     await deps.upload.budget.take(bytes.length, signal)
     let write: ChunkWrite
     try {
-      const targets = await deps.upload.placements.take(copies, neededAcks(concern, copies), signal)
+      const targets = await deps.upload.placements.take(copies, concern, signal)
       const id = lease.take()
       const chunk = { id, lease: lease.lease, bytes, root, blockSums, trace, capabilities: lease.capabilities }
       write = new ChunkWrite(deps.upload, chunk, { targets, copies, concern, signal })

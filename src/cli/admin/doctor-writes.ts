@@ -47,7 +47,9 @@ function conclusion(status: ClusterStatus, written: readonly DiskWriteTest[], fa
     const outcome = replicas < majority(copiesDefault) ? 'writing fails' : 'writing is impaired'
     return `${outcome}: the write test failed on ${plural(failed, 'node')} and passed on ${passed}`
   }
-  const isLimited = status.notices.some(({ code }) => code === 'REPLICAS_LIMITED')
+  const isLimited = [...status.notices, ...status.codes].some(
+    ({ code }) => code === 'REPLICAS_LIMITED' || code === 'WRITING_ALONE',
+  )
   if (isLimited && passed > 0) return `writing works: ${tested}`
   if (replicas < copiesDefault && hasFullDisksToReclaim(status)) {
     return 'writing was not tested on the full disks: deleted data is reclaimed when a put needs its space'

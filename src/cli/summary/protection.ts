@@ -82,7 +82,16 @@ function needsDrive(status: ClusterStatus, cause = 'all copies are on one drive'
 function isImpaired(status: ClusterStatus): boolean {
   return (
     status.chunks.degraded > 0 ||
-    has(status, 'MACHINE_DOWN', 'NODE_DOWN', 'NODE_MAINTENANCE', 'META_DOWN', 'META_CANNOT_WRITE', 'DISK_FAILED')
+    has(
+      status,
+      'MACHINE_DOWN',
+      'NODE_DOWN',
+      'NODE_MAINTENANCE',
+      'META_DOWN',
+      'META_CANNOT_WRITE',
+      'DISK_FAILED',
+      'WRITING_ALONE',
+    )
   )
 }
 

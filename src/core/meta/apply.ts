@@ -14,6 +14,7 @@ import { trimFeed } from './feed/trim.ts'
 import { beginLeadership, endLeadershipBefore, giveUpOtherHistories, noteOtherHistory } from './history/execute.ts'
 import { executeJobCommand, isJobCommand, type JobCommand } from './jobs/execute.ts'
 import { executeMachineCommand, isMachineCommand, type MachineCommand } from './machines/execute.ts'
+import { setAlone } from './alone/periods.ts'
 import { executeMemberCommand, isMemberCommand, type MemberCommand } from './members/execute.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
 import { abandonRefill, unpinChunk } from './replicas/chunks.ts'
@@ -321,6 +322,8 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
   switch (command.kind) {
     case 'deleteBucket':
       return deleteBucket(tx, command.name)
+    case 'setAlone':
+      return setAlone(tx, command)
     case 'expireLease':
       return expireLease(tx, command.id)
     case 'lapseLease':

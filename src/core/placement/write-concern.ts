@@ -5,7 +5,10 @@ import { type DiskLocation, spanOf } from './spread.ts'
 
 export type WriteLocation = Omit<DiskLocation, 'zone'>
 
-export function countReplicas(replicas: readonly WriteLocation[], members: MemberCounts): CountedReplicas {
+export function countReplicas(all: readonly WriteLocation[], members: MemberCounts): CountedReplicas {
+  const { alone } = members
+  const replicas = alone === undefined ? all : all.filter(({ machine }) => machine === alone.machine)
   const span = { machine: spanOf(replicas, 'machine'), node: spanOf(replicas, 'node'), disk: spanOf(replicas, 'disk') }
-  return countInSpan(span, members)
+  const counted = countInSpan(span, members)
+  return alone !== undefined && counted.count > alone.acks ? { count: alone.acks, unit: 'disk' } : counted
 }

@@ -1,6 +1,6 @@
 /** One process's share of a gateway: its client of the cluster and its S3 port. */
 
-import { copiesNeeded } from '../../core/meta/objects/acks.ts'
+import { copiesNeeded } from '../../model/disks/counted-replicas.ts'
 import { minioOriginTest } from '../../core/s3/buckets/cors.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import { shedSignal } from '../../drivers/http/http-shed.ts'

@@ -47,7 +47,12 @@ export function observationOf(status: Status, down: readonly string[]): Observat
     const [code, severity] = [finding.code ?? '', finding.severity ?? '']
     const position = findings.filter((other) => other.code === code).indexOf(finding)
     const machine = (code === 'MACHINE_DOWN' && down[position]) || ''
-    const own = (finding as HealthFinding).subjects?.map((id) => named({ id: id.slice(0, 128) }))
+    // Writing alone is as planned as the absence of the other machine.
+    const about = (id: string): string | null | undefined =>
+      code === 'WRITING_ALONE' ? status.nodes?.find((node) => node.machine !== id)?.machine : ''
+    const own = (finding as HealthFinding).subjects?.map((id) =>
+      named({ id: id.slice(0, 128), machine: about(id) ?? '' }),
+    )
     const listed = own ?? ((position === 0 && known[code as HealthCodeName]) || [])
     const subjects = listed.length > 0 ? listed : [{ subject: machine || String(position), machine }]
     const shared = {

@@ -83,6 +83,7 @@ import {
   taskHealthOf,
 } from './runtime/wiring.ts'
 import type { SpacePressure } from './space/pressure.ts'
+import { AloneControl } from './alone/alone-control.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
@@ -128,6 +129,7 @@ export class Leadership {
   readonly jobs: JobControl
   readonly erasure: Erasure
   readonly members: MemberControl
+  readonly alone: AloneControl
   readonly tasks: TaskHealth
   /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
   readonly status = new Coalescer(() => this.#readStatus())
@@ -172,9 +174,11 @@ export class Leadership {
       gone: (disk) => this.#scan.add(disk, true),
       diskQualityChanged: (turnedUnhealthy) => {
         this.#reclassifyAlarm.setEarlier(this.context.nowMs() + reclassifyMs)
+        this.alone.changed()
         if (turnedUnhealthy) this.#scan.scan.reconsiderLeftOut()
       },
       domains: () => {
+        this.alone.changed()
         if (this.#domains?.needsScan(this.topology, this.repair.members.exist) === true) this.#scan.addAll()
       },
     })
@@ -198,7 +202,6 @@ export class Leadership {
     this.#changes = new ReplicaChanges(context)
     this.verifier = new ReplicaVerifier(context, this.sessions, this.#changes)
     const { topology } = this
-    const hasNoTarget = (chunk: ChunkId): boolean => this.repair.hasNoTarget(chunk)
     this.#deletes = deletesOf(this, (disk) => this.#scan.addDeleting(disk))
     this.balance = new Balance(context, this.topology, () => this.repair)
     const moving = (chunk: ChunkId): DiskNumber | undefined => this.balance.leaving(chunk)
@@ -222,7 +225,7 @@ export class Leadership {
     this.#feedTrimmer = new FeedTrimmer(context)
     this.feedWaiters = new FeedWaiters(context.env.clock)
     this.jobs = new JobControl(context, this.lifecycle.owed, (failure) => this.incidents.jobFailed(failure))
-    this.#modes = new Modes(context, this.topology, hasNoTarget)
+    this.#modes = new Modes(context, this.topology, (chunk) => this.repair.hasNoTarget(chunk))
     this.#scan = surveyOf(this, (disk, chunk) => this.#deleting(disk, chunk))
     this.#clientSessions = new ClientSessions(context)
     this.#traffic = new ClientTraffic(context)
@@ -239,6 +242,7 @@ export class Leadership {
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage, this.summaries)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.members = new MemberControl(context, this)
+    this.alone = new AloneControl(this, { survey: this.#scan, isScanned: () => this.#scanned }, loss)
     this.#targets = this.#effectTargets(context)
     this.#start().catch((error: unknown) => context.report('become leader', error))
   }
@@ -366,6 +370,7 @@ export class Leadership {
     this.checks.heartbeat(session.node, facts.opening)
     this.#addresses.heartbeat(session, facts.machine)
     this.#growth.heard()
+    this.alone.changed()
     this.#retirement.heard(session.node)
     this.work.heard()
     for (const disk of facts.disks) {
@@ -428,6 +433,7 @@ export class Leadership {
     this.health.start()
     this.summaries.wake()
     this.members.start()
+    this.alone.start()
     this.space.warnings.start()
     new SlowDisks(this.context, this.topology).start()
     this.garbage.start()

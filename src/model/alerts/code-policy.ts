@@ -39,6 +39,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   META_CANNOT_WRITE: cause,
   DISK_FAILED: cause,
   DISK_READ_ONLY: cause,
+  WRITING_ALONE: cause,
 
   CHUNKS_LOST: urgent,
   PUTS_REFUSED: urgent,

@@ -11,6 +11,16 @@ export const machineCodes = {
     undo: 'A removed machine must be added again.',
     page: 'nodes.md#machine-down',
   },
+  WRITING_ALONE: {
+    meaning:
+      'In a cluster of two servers and a witness, one server is away or has no working disk, so the other takes puts alone. Those objects are lost with that server. The code stays until repair has copied them.',
+    check:
+      '`holdfast machine ls` shows the server that is away, and `holdfast repair status` the copying after its return.',
+    act: 'Bring the other server back or replace it. Do not stop the server that the summary names.',
+    verify: 'The code clears, and `holdfast status` says that any machine may fail.',
+    undo: 'Nothing to undo.',
+    page: 'two-machines.md#while-one-server-is-away',
+  },
   MACHINES_FEW: {
     meaning:
       'The cluster has fewer machines than the default three replicas, so some replicas of a chunk fail together. It is expected with `holdfast up`. This is a notice: it does not change the verdict.',

@@ -21,6 +21,7 @@ import type { Target } from '../transport/target.ts'
 import { StripePlacements } from './stripes/stripe-placements.ts'
 import { WriteDomains } from './replicas/write-domains.ts'
 import type { WritePolicy } from './replicas/write-policy.ts'
+import type { WriteConcern } from '../../model/states.ts'
 
 const batchChunksMin = 32
 /** The most that a leader places in one call. */
@@ -92,7 +93,7 @@ export class Placements {
   minZones = 1
   /** What to do about full disks, as last reported by the leader. */
   roomAdvice: string = roomAdviceDefault
-  readonly domains: WriteDomains = new WriteDomains()
+  readonly domains: WriteDomains = new WriteDomains(() => this.forget())
   readonly space: SpaceWaits
   readonly order: UploadOrder
   readonly stripes: StripePlacements
@@ -127,10 +128,11 @@ export class Placements {
     return Math.min(survivingZones, this.#zonesUp)
   }
 
-  /** Asks the leader in the background which zones are up, unless it has just said so. */
-  refreshZones(copies: number): void {
+  /** Asks the leader in the background which zones and machines are up, unless it has just said so. Then calls `known`. */
+  refreshDomains(copies: number, known: () => void): void {
     const ageMs = this.#env.clock.monotonicMs() - (this.#batches.get(copies)?.fetchedMs ?? Number.NEGATIVE_INFINITY)
-    if (ageMs > zonesFreshMs) this.#fetch(copies).catch(() => undefined) // the write asks again while it waits
+    const fetched = ageMs > zonesFreshMs ? this.#fetch(copies) : Promise.resolve()
+    fetched.then(known).catch(() => undefined) // the write asks again while it waits
   }
 
   /** Drops the cached placements, which may date from before a machine joined. */
@@ -139,10 +141,10 @@ export class Placements {
   }
 
   /**
-   * Returns `needed` to `copies` disks for one new chunk, or as many as the replica limit allows. Throws NO_SPACE or
-   * NO_PLACEMENT if there are too few.
+   * Returns `copies` disks for one new chunk, or as many as the replica limit allows. Throws NO_SPACE or NO_PLACEMENT if
+   * there are too few for the concern.
    */
-  async take(copies: number, needed: number, signal: AbortSignal): Promise<TargetSet> {
+  async take(copies: number, concern: WriteConcern, signal: AbortSignal): Promise<TargetSet> {
     const { clock } = this.#env
     const startMs = clock.monotonicMs()
     let shortSinceMs = startMs
@@ -153,7 +155,7 @@ export class Placements {
       if (set !== undefined) {
         const counted = this.domains.counted(set)
         const granted = this.domains.limited(copies)
-        const least = Math.min(needed, granted)
+        const least = this.domains.needed(concern, copies)
         const isEnough = counted.count >= least
         const { reclaiming = 0, full = 0 } = (counted.count < granted && this.#batches.get(copies)) || {}
         const waits = reclaiming > 0 && counted.count + reclaiming >= least && this.space.mayWait(startMs, !isEnough)

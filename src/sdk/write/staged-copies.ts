@@ -14,7 +14,7 @@ import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import type { WriteConcern } from '../../model/states.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { ChunkWrite, neededAcks, type WriteDeps } from './replicas/chunk-write.ts'
+import { ChunkWrite, type WriteDeps } from './replicas/chunk-write.ts'
 import type { LeaseUse } from './leases.ts'
 import { countZones, targetsOf } from './placements.ts'
 import { locateAll } from '../read/chunk-source.ts'
@@ -76,7 +76,7 @@ async function restorePage(
   { chunks, disks }: holdfast.v1.ManifestPageReply,
   signal: AbortSignal,
 ): Promise<{ readonly done: number; readonly failure: StoreError | undefined }> {
-  const needed = neededAcks(upload.concern, deps.placements.domains.limited(upload.copies))
+  const needed = deps.placements.domains.needed(upload.concern, upload.copies)
   const targets = targetsOf(disks)
   const underReplicated = [...chunks.entries()].filter(([, { replicas, stripe }]) => {
     // Repair looks after a staged stripe.
@@ -121,7 +121,7 @@ async function storeAgain(
   try {
     const bytes = await readBack(deps, chunk, signal)
     const blockSums = blockSumsOf(env.hasher.sumInto.bind(env.hasher), bytes)
-    const targets = await placements.take(copies, neededAcks(concern, copies), signal)
+    const targets = await placements.take(copies, concern, signal)
     const { capabilities } = lease
     const fields = { id: lease.take(), lease: lease.lease, bytes, root: chunk.root, blockSums, trace, capabilities }
     const write = new ChunkWrite(deps, fields, { targets, copies, concern, signal })

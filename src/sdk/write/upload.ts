@@ -26,7 +26,7 @@ import type { CutPiece, StripeCutter, StripeStart } from '../body/stripe-cutter.
 import type { OrderedUpload } from '../body/upload-order.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
 import { HeldChunk, type HeldDeps } from './held-chunk.ts'
-import { type ChunkToWrite, ChunkWrite, neededAcks, type WriteDeps } from './replicas/chunk-write.ts'
+import { type ChunkToWrite, ChunkWrite, type WriteDeps } from './replicas/chunk-write.ts'
 import { isFencedWrite, retryFenced, type Stored, storedBy } from './fenced.ts'
 import type { Leases, LeaseUse } from './leases.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -326,7 +326,7 @@ export class Upload {
     const { copies, concern } = this.#options
     const { signal } = this.#scope
     try {
-      const targets = await this.#deps.placements.take(copies, neededAcks(concern, copies), signal)
+      const targets = await this.#deps.placements.take(copies, concern, signal)
       const { keepStragglers } = held
       const write = new ChunkWrite(this.#deps, chunkOf(), { targets, copies, concern, signal, keepStragglers })
       this.#follow(write, () => held.release(write.tainted))

@@ -26,7 +26,7 @@ function placer(disksAt: (nowMs: number) => number): {
   const take = async (): Promise<[number, number]> => {
     clock.advance(1000)
     const startMs = clock.monotonicMs()
-    const taken = placements.take(3, 2, new AbortController().signal)
+    const taken = placements.take(3, 'quorum', new AbortController().signal)
     while ((await Promise.race([taken, turn()])) === undefined) clock.advance(100)
     return [(await taken).length, Math.round((clock.monotonicMs() - startMs) / 1000)]
   }

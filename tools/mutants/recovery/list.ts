@@ -1,6 +1,7 @@
 /** The mutants of this folder. */
 
 import type { Mutant } from '../mutant.ts'
+import { alone } from './alone.ts'
 import { archive } from './archive.ts'
 import { assertions } from './assertions.ts'
 import { claims } from './claims.ts'
@@ -15,6 +16,7 @@ import { undo } from './undo.ts'
 import { wrongState } from './wrong-state.ts'
 
 export const recovery: readonly Mutant[] = [
+  ...alone,
   ...archive,
   ...assertions,
   ...claims,

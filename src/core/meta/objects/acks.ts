@@ -8,9 +8,11 @@
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
-import { limits, majority } from '../../../model/limits.ts'
+import { copiesNeeded } from '../../../model/disks/counted-replicas.ts'
+import { limits } from '../../../model/limits.ts'
 import { type CommitId, formatChunkId, type LeaseId } from '../../../model/ids.ts'
 import type { WriteConcern } from '../../../model/states.ts'
+import { aloneKey, aloneRecord } from '../alone/schema.ts'
 import { getChunk, isReclaimed, putChunk, targetOf } from '../replicas/chunks.ts'
 import { isSpent } from '../replicas/spent-ids.ts'
 import type { CommittedChunk } from '../schema/commands.ts'
@@ -42,10 +44,12 @@ export interface Intake {
   readonly disks: Map<number, DiskRecord | undefined>
 }
 
-/** Current replicas that the write concern requires. */
-export function copiesNeeded(concern: WriteConcern, copies: number): number {
-  if (concern === 'all') return copies
-  return concern === 'quorum' ? majority(copies) : 1
+/** True if this many valid replicas meet the write concern, which is lower while a server writes alone. */
+export function meetsConcern(tx: Transaction, counted: number, concern: WriteConcern, copies: number): boolean {
+  if (counted >= copiesNeeded(concern, copies)) return true
+  return (
+    counted >= copiesNeeded(concern, copies, tx.get(aloneKey, aloneRecord)?.find(({ isWriting }) => isWriting)?.acks)
+  )
 }
 
 /** Stores one committed chunk and returns its number of valid replicas. */
@@ -56,8 +60,9 @@ export function takeChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake
   const counted = record.replicas.filter((replica) =>
     isValidReplica(liveDisk(tx, intake, replica.disk), replica),
   ).length
-  const needed = copiesNeeded(intake.concern, grantedCopies(tx, intake.copies))
-  if (counted < needed) {
+  const copies = grantedCopies(tx, intake.copies)
+  if (!meetsConcern(tx, counted, intake.concern, copies)) {
+    const needed = copiesNeeded(intake.concern, copies)
     refuse(
       'FENCED',
       `chunk ${formatChunkId(chunk.id)} has ${counted} valid acknowledgements, ${intake.concern} needs ${needed}: ` +

@@ -12,7 +12,8 @@
  */
 
 import type { WriteConcern } from '../../../model/states.ts'
-import { copiesNeeded } from './acks.ts'
+import { copiesNeeded } from '../../../model/disks/counted-replicas.ts'
+import { meetsConcern } from './acks.ts'
 import type { Command } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { getManifest, lossesOf, putManifest } from './manifests.ts'
@@ -70,6 +71,7 @@ export function checkCopies(tx: Transaction, id: string, manifest: ManifestRecor
   if (manifest.losses !== losses) {
     refuse('FENCED', `copies were lost while upload ${id} was being committed: commit it again`)
   }
+  if (meetsConcern(tx, manifest.durable, concern, copies)) return
   refuse(
     'FENCED',
     `a chunk of upload ${id} has ${manifest.durable} copies left, ${concern} needs ${copiesNeeded(concern, copies)}: ` +

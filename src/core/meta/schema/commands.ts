@@ -31,6 +31,7 @@ import { historyCommands } from '../history/schema.ts'
 import { identityCommands } from '../identity/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
 import { machineCommands } from '../machines/schema.ts'
+import { aloneCommands } from '../alone/schema.ts'
 import { memberCommands } from '../members/schema.ts'
 import { conversionCommands } from '../conversion/schema.ts'
 import { erasureCommands, writtenStripes } from '../stripes/schema.ts'
@@ -364,6 +365,7 @@ const commands = {
   ...rescueCommands,
   ...wipeCommands,
   ...memberCommands,
+  ...aloneCommands,
   ...backupCommands,
   ...undoCommands,
   ...keptCommands,

@@ -42,7 +42,12 @@ export function isBeingRepaired({ queue }: Repair, chunk: ChunkId): boolean {
 }
 
 /** Why no stripe may be made or unsealed now. Empty if nothing is in the way. `isUrgent`: a restore needs the space. */
-export function clusterObstacle(context: LeaderContext, { repair, scanned }: ErasureParts, isUrgent = false): string {
+export function clusterObstacle(
+  context: LeaderContext,
+  { repair, scanned, topology }: ErasureParts,
+  isUrgent = false,
+): string {
+  if (topology.pair.writing !== undefined) return `machine ${topology.pair.writing.machine} writes alone`
   if (context.deletesHeld) return 'deletes are suspended after a recovery of the metadata'
   if (!isUrgent && awaitedChunks(context) > 0) return 'the restore from the archive has not finished'
   const [hold] = repair.holds.active

@@ -18,6 +18,7 @@ export function machineNotices(
   storage: readonly Location[],
   meta: readonly MetaLocation[],
   copies: number,
+  hasWitness = false,
 ): HealthFinding[] {
   const zonesOf = new Map<MachineId, Set<ZoneId>>()
   for (const { machine, zone } of storage) zonesOf.set(machine, (zonesOf.get(machine) ?? new Set<ZoneId>()).add(zone))
@@ -27,10 +28,12 @@ export function machineNotices(
   const zones = new Set(storage.map(({ zone }) => zone)).size
   const split = machines.filter((machine) => (zonesOf.get(machine)?.size ?? 0) > 1)
   const disks = storage.reduce((sum, one) => sum + one.disks, 0)
+  // Either of them then writes alone while the other is away.
+  const isPair = hasWitness && machines.length === 2
   const summaries = [
     copies < copiesDefault
-      ? (['REPLICAS_LIMITED', fewCopies(copies, machines, disks)] as const)
-      : (['MACHINES_FEW', fewMachines(machines, disks)] as const),
+      ? (['REPLICAS_LIMITED', fewCopies(copies, machines, disks, isPair)] as const)
+      : (['MACHINES_FEW', !isPair && fewMachines(machines, disks)] as const),
     ['META_ONE_MACHINE', hasSeveral && quorumOnOne(voters, 'machine')],
     ['META_ONE_ZONE', zones > 1 && split.length === 0 && (quorumOnOne(voters, 'zone') ?? unknownZones(voters))],
     [
@@ -43,10 +46,11 @@ export function machineNotices(
   return summaries.flatMap(([code, summary]) => (summary ? [{ code, severity: 'notice' as const, summary }] : []))
 }
 
-function fewCopies(copies: number, machines: readonly MachineId[], disks: number): string {
+function fewCopies(copies: number, machines: readonly MachineId[], disks: number, isPair: boolean): string {
   if (copies === 1) return 'the cluster keeps one copy of its data, and loses it with the disk: add a disk or a machine'
   if (disks < copies)
     return 'the cluster should keep two copies of its data, but has no disk for the second: add a disk or a machine'
+  if (isPair) return 'the cluster keeps two copies of its data, one on each server: add a disk for a third'
   const where = machines.length === 1 ? `, both on machine ${machines[0]}` : ''
   return `the cluster keeps two copies of its data${where}, and a put needs both: add a third disk or machine`
 }

@@ -58,7 +58,9 @@ export class ToleranceReport {
     const { peers, solo } = this.#context.replicator.status()
     const meta = locateMetaNodes(topology, peers)
     const drives = new SharedDrives([...topology.disks.values()].filter(({ record }) => record.live))
-    const data = drives.tolerance(isEmpty ? this.#ofNewData() : { disks: disk, machines: machine, zones: zone })
+    const found = isEmpty ? this.#ofNewData() : { disks: disk, machines: machine, zones: zone }
+    // The next put may exist on one machine only, even if no chunk does so now.
+    const data = drives.tolerance(topology.pair.periods.length > 0 ? { ...found, machines: 0, zones: 0 } : found)
     const voters = meta.filter(({ votes }) => votes)
     this.#last = combineTolerance(data, quorumTolerance(voters, solo))
     const storage = this.#members().map(({ machine, record }) => ({
@@ -69,7 +71,10 @@ export class ToleranceReport {
     return {
       canLose: isEmpty ? topology.nodes.size : node,
       tolerance: this.#last,
-      notices: [...machineNotices(storage, meta, topology.limited(copiesDefault)), ...drives.notices()],
+      notices: [
+        ...machineNotices(storage, meta, topology.limited(copiesDefault), topology.pair.hasWitness),
+        ...drives.notices(),
+      ],
     }
   }
 

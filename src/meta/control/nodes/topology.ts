@@ -22,6 +22,8 @@ import { storedMachine } from '../../../model/disks/machine.ts'
 import { type Space, sumSpace } from '../../../model/disks/space.ts'
 import type { Health, ReplicaState } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import type { MemberCounts } from '../../../model/disks/counted-replicas.ts'
+import { aloneMembers, noPair, type Pair, readPair } from '../alone/pair.ts'
 import { NodeMachines } from '../machines/node-machines.ts'
 import type { HeartbeatFacts } from './heartbeat.ts'
 import { SharedFilesystems } from './shared-filesystems.ts'
@@ -39,6 +41,7 @@ import {
   locationOfNode,
   type NodeView,
   shownReplicaState,
+  takeCondition,
   takeRecord,
 } from './views.ts'
 import { limitedCopies } from '../../../model/disks/replica-limit.ts'
@@ -72,6 +75,8 @@ export class Topology {
   readonly filesystems = new SharedFilesystems()
   readonly placement: PlacementTable
   readonly nodeMachines: NodeMachines
+  /** It follows each entry at once, because the check of a commit depends on it. */
+  pair: Pair = noPair
   readonly #context: LeaderContext
   readonly #events: TopologyEvents
   /** Ids of disks that are being registered. */
@@ -94,8 +99,13 @@ export class Topology {
     for (const { id, record } of await this.#context.queries.nodes()) this.#setNode(id, record)
     for (const { number, record } of await this.#context.queries.disks()) this.#setDisk(number, record)
     this.#loaded = true
+    this.machinesApplied()
     logScatter(this.#context, this.nodes.size)
     this.#refresh.kick()
+  }
+
+  machinesApplied(): void {
+    this.pair = readPair(this.#context.points.records)
   }
 
   nodeChanged(node: NodeId): void {
@@ -202,17 +212,7 @@ export class Topology {
       disk.liveBytes = usage.liveBytes
       if (!hadHeadroom && hasHeadroom(disk)) this.#events.diskQualityChanged(false)
       this.filesystems.set(disk, usage.filesystem)
-      disk.path = usage.path || disk.path
-      disk.serial = usage.drive.serial || disk.serial
-      disk.driveId = usage.drive.driveId ?? ''
-      disk.smart = usage.drive.smart
-      disk.smartReason = usage.drive.smartReason
-      disk.heard = true
-      disk.reason = usage.reason
-      disk.restartRepairs = usage.restartRepairs
-      disk.holdsRemovedFiles = usage.holdsRemovedFiles
-      if (usage.sinceSuccessMs > 0) disk.lastSuccessMs = this.#context.nowMs() - usage.sinceSuccessMs
-      disk.speed = usage.speed
+      takeCondition(disk, usage, this.#context.nowMs())
       disk.placedBytes = 0
       disk.copiedBytes = 0
     }
@@ -302,6 +302,12 @@ export class Topology {
   /** The failure domains that the cluster has. Those that are down count, and removed or draining ones do not. */
   get members(): FailureDomains {
     return this.placement.members
+  }
+
+  /** What a new chunk's replicas are counted by. */
+  get writeMembers(): MemberCounts {
+    const { writing } = this.pair
+    return writing === undefined ? this.members.count : aloneMembers(this.members, writing.machine, writing.acks)
   }
 
   /** The `members` that are not down. */

@@ -7,7 +7,7 @@ import type { SmartState } from '../../../model/drives/drive.ts'
 import { unnamedMachine } from '../../../model/disks/machine.ts'
 import type { DiskNumber, MachineId, NodeId } from '../../../model/ids.ts'
 import type { Health, ReplicaState } from '../../../model/states.ts'
-import type { NodeCheck } from './heartbeat.ts'
+import type { HeartbeatFacts, NodeCheck } from './heartbeat.ts'
 import { limits } from '../../../model/limits.ts'
 
 /** Why the replicas of a disk are neither valid nor lost (../reconcile/disk-checks.ts). */
@@ -167,6 +167,21 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
 export function takeRecord(view: DiskView, record: DiskRecord, nowMs: number): void {
   if (view.record.drain === undefined && record.drain !== undefined) view.drainedMs = nowMs
   view.record = record
+}
+
+/** Takes what a heartbeat says about the disk's drive and health. */
+export function takeCondition(disk: DiskView, usage: HeartbeatFacts['disks'][number], nowMs: number): void {
+  disk.path = usage.path || disk.path
+  disk.serial = usage.drive.serial || disk.serial
+  disk.driveId = usage.drive.driveId ?? ''
+  disk.smart = usage.drive.smart
+  disk.smartReason = usage.drive.smartReason
+  disk.heard = true
+  disk.reason = usage.reason
+  disk.restartRepairs = usage.restartRepairs
+  disk.holdsRemovedFiles = usage.holdsRemovedFiles
+  if (usage.sinceSuccessMs > 0) disk.lastSuccessMs = nowMs - usage.sinceSuccessMs
+  disk.speed = usage.speed
 }
 
 /** A suspect disk gets no new replicas and is read last, but its replicas are valid. */

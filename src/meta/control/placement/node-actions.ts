@@ -25,6 +25,7 @@ import { DrainCapacity, yieldsRoom } from './drain-capacity.ts'
 import { erasureRefusedWithout, memberFloor } from './stripe-room.ts'
 import { type Floors, refusedWithout } from './write-capacity.ts'
 import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
+import { survivorWithout } from '../alone/pair.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { comesBack, type NodeView } from '../nodes/views.ts'
 import type { Summaries } from '../summaries/summaries.ts'
@@ -119,6 +120,8 @@ interface ImpactInputs {
   readonly drains: boolean
   /** They are expected back. */
   readonly returns: boolean
+  /** They are one of two servers, and the other one writes alone meanwhile. */
+  readonly leavesAlone: boolean
   /** The disks of other nodes that accept replicas, and their domains. */
   readonly targets: readonly DiskLocation[]
   readonly open: Readonly<Record<Level, ReadonlySet<string>>>
@@ -151,6 +154,14 @@ async function impactOf(
     floors,
     disks,
     returns,
+    leavesAlone:
+      returns &&
+      only === 0 &&
+      survivorWithout(
+        topology.pair,
+        topology.members,
+        nodes.map(({ id }) => id),
+      ) !== undefined,
     drains: action === 'drain',
     ...roomBeside(topology, modes, disks),
   }
@@ -297,7 +308,7 @@ function impactOnChunk(
   record: DiskChunkRecord,
   disk: DiskNumber,
 ): ChunkImpact | undefined {
-  const { topology, modes, floors, disks, drains } = inputs
+  const { topology, modes, floors, disks, drains, leavesAlone } = inputs
   const { copies: wanted, replicas } = record
   const own = replicas.find((replica) => replica.disk === disk)?.state
   const copies = topology.counted(replicas)
@@ -312,7 +323,8 @@ function impactOnChunk(
   if (record.keptMs !== undefined)
     return counted.some(({ goes }) => !goes) ? undefined : impactOnKept(inputs, chunk, disk)
   // A down node's replicas are already unavailable, so removing it cannot violate --min-copies.
-  const isBelow = left.length < Math.max(majority(wanted), Math.min(floors.minCopies, wanted, now.length))
+  const isBelow =
+    left.length < Math.max(leavesAlone ? 1 : majority(wanted), Math.min(floors.minCopies, wanted, now.length))
   const kept = counted.filter(
     (copy) => !copy.goes && copy.mode !== 'draining' && topology.disks.get(copy.disk)?.record.drain === undefined,
   )
@@ -324,7 +336,8 @@ function impactOnChunk(
   }
   const losesZones = narrows('zone', floors.minZones)
   // What a drain gives up does not come back. Other actions only have to leave a second machine.
-  const losesSpread = (['machine', 'node'] as const).some((level) => narrows(level, drains ? wanted : 2))
+  const losesSpread =
+    !leavesAlone && (['machine', 'node'] as const).some((level) => narrows(level, drains ? wanted : 2))
   const counts: Count[] = isGone(topology, disk) ? [] : ['chunks']
   if (left.length === 0) counts.push('lost')
   else if (left.length === 1 && wanted > 1) counts.push('lastCopy')

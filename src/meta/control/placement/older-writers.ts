@@ -27,7 +27,7 @@ const transitionMs = 5_000
  * cancels that one when the replacement answers. So the replacement must not share a domain, unless `have` already does.
  */
 export function membersForReplacement(members: MemberCounts, have: readonly WriteLocation[]): MemberCounts {
-  const countOf = (level: keyof MemberCounts): number =>
+  const countOf = (level: 'machine' | 'node'): number =>
     members[level] >= copiesDefault && spanOf(have, level) === have.length ? Number.POSITIVE_INFINITY : members[level]
   return { machine: countOf('machine'), node: countOf('node') }
 }

@@ -34,7 +34,7 @@ export function placeChunks(
   const exclude = request.exclude ?? []
   const have = request.have ?? []
   const kept = have.filter((disk) => request.slow?.includes(disk) !== true)
-  const { count } = topology.members
+  const count = topology.writeMembers
   const isOlderReplacement = request.knowsMachines !== true && have.length > 0
   const members = isOlderReplacement ? membersForReplacement(count, locate(topology, have)) : count
   let suspects: PlacementTable | undefined
@@ -81,19 +81,21 @@ export type DiskChooser = (copies: number, exclude: readonly DiskNumber[]) => Di
 export function diskChooser(context: LeaderContext, topology: Topology): DiskChooser {
   let table: PlacementTable | undefined
   const suspects = (): PlacementTable => (table ??= lastResortDisks(topology, false))
-  const members = topology.members.count
+  const members = topology.writeMembers
   return (copies, exclude) => chooseDisks(context, topology, { copies, exclude, have: [], kept: [], members, suspects })
 }
 
 /** What a client needs to count the acknowledgements of these disks. */
 export function writeDomainsOf(topology: Topology, disks: readonly DiskNumber[]): holdfast.v1.WriteDomains.$Properties {
-  const { count } = topology.members
+  const count = topology.writeMembers
   const byNode = new Map(locate(topology, disks).map(({ node, machine }) => [node, { node, machine }]))
   return {
     machines: count.machine,
     nodes: count.node,
     locations: [...byNode.values()],
     replicaLimit: topology.replicaLimit,
+    ...(topology.pair.hasWitness && { hasWitness: true }),
+    ...(count.alone && { aloneMachine: count.alone.machine, aloneAcks: count.alone.acks }),
   }
 }
 

@@ -1,16 +1,18 @@
 /** Decides whether new chunks can be placed. Puts and `status` share this, so `status` warns before a put fails. */
 
 import type { MetaConfig } from '../../../config/types.ts'
-import { FailureDomains } from '../../../core/placement/spread.ts'
+import { FailureDomains, spanOf } from '../../../core/placement/spread.ts'
+import { countReplicas } from '../../../core/placement/write-concern.ts'
+import { aloneMembers, survivorWithout } from '../alone/pair.ts'
 import {
   type CountedReplicas,
-  countInSpan,
+  copiesNeeded,
   type MemberCounts,
   showCounted,
 } from '../../../model/disks/counted-replicas.ts'
 import { type ErrorCode, type ErrorDetails, StoreError } from '../../../model/errors.ts'
 import { type FindingText, type HealthFinding, prefixed, withAdvice } from '../../../model/health-codes.ts'
-import { copiesDefault, limits, majority } from '../../../model/limits.ts'
+import { copiesDefault, limits } from '../../../model/limits.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { comesBack, type DiskView, isSuspect, isWritable, type NodeView } from '../nodes/views.ts'
 import { noReplicaLimit } from '../../../model/disks/replica-limit.ts'
@@ -61,7 +63,7 @@ export interface WriteCapacities {
 export function capacitiesIn(
   topology: Topology,
   among: (node: NodeView) => boolean = () => true,
-  members: MemberCounts = topology.members.count,
+  members: MemberCounts = topology.writeMembers,
   yields: (disk: DiskView) => boolean = () => false,
 ): WriteCapacities {
   const now: DiskView[] = []
@@ -76,6 +78,11 @@ export function capacitiesIn(
   return { now: capacityOf(topology, now, members), emptied: capacityOf(topology, emptied, members) }
 }
 
+/** The replicas that a `quorum` put waits for now. */
+export function quorumOf({ pair }: Topology, copies: number): number {
+  return copiesNeeded('quorum', copies, pair.writing?.acks)
+}
+
 /** The replicas that a new chunk could get on healthy disks. */
 export function usableReplicas(topology: Topology): number {
   const usable = [...topology.disks.values()].filter(({ weight }) => weight > 0)
@@ -84,7 +91,7 @@ export function usableReplicas(topology: Topology): number {
 
 /** The most replicas of a chunk that would count on these disks. */
 export function replicasAmong(topology: Topology, disks: readonly DiskView[]): number {
-  return capacityOf(topology, disks, topology.members.count).replicas.count
+  return capacityOf(topology, disks, topology.writeMembers).replicas.count
 }
 
 /** The write capacity once the expected nodes are back. */
@@ -95,7 +102,7 @@ export function expectedCapacity(topology: Topology, nowMs: number): WriteCapaci
     if (node === undefined) continue
     if (hasRoom(topology, disk, node) || expectsRoom(disk, node) || isExpected(disk, node, nowMs)) soon.push(disk)
   }
-  return capacityOf(topology, soon, topology.members.count)
+  return capacityOf(topology, soon, topology.writeMembers)
 }
 
 export function expectsRoom(disk: DiskView, node: NodeView | undefined): boolean {
@@ -119,8 +126,8 @@ function isExpected(disk: DiskView, { health, turnedMs, record }: NodeView, nowM
 }
 
 function capacityOf(topology: Topology, disks: readonly DiskView[], members: MemberCounts): WriteCapacity {
-  const { count } = new FailureDomains(disks.flatMap(({ number }) => topology.locationOf(number) ?? []))
-  return { nodes: count.node, zones: count.zone, replicas: countInSpan(count, members) }
+  const located = disks.flatMap(({ number }) => topology.locationOf(number) ?? [])
+  return { nodes: spanOf(located, 'node'), zones: spanOf(located, 'zone'), replicas: countReplicas(located, members) }
 }
 
 function othersFull(cause: string): FindingText {
@@ -221,7 +228,7 @@ export function putCodes(
 ): PutFinding[] {
   const { now, emptied } = capacitiesIn(topology, undefined, undefined, yields)
   const copies = topology.limited(copiesDefault)
-  const defaultAcks = majority(copies)
+  const defaultAcks = quorumOf(topology, copies)
   const found = (text: FindingText, other: Partial<PutFinding> = {}): PutFinding[] => [
     {
       code: 'PUTS_REFUSED',
@@ -273,8 +280,8 @@ export function refusedWithout(
   leaves: boolean,
 ): string {
   const copies = topology.limited(copiesDefault)
-  const defaultAcks = majority(copies)
-  const whyWith = (among: (node: NodeView) => boolean, { count }: FailureDomains): string => {
+  const whyWith = (among: (node: NodeView) => boolean, count: MemberCounts): string => {
+    const defaultAcks = copiesNeeded('quorum', copies, count.alone?.acks)
     const { now } = capacitiesIn(topology, among, count)
     const shortfall = shortfallOf(now, copies, floors)
     if (shortfall !== undefined)
@@ -283,13 +290,17 @@ export function refusedWithout(
       ? `only ${showCounted(now.replicas)} could take chunks, but a default put needs ${defaultAcks}`
       : ''
   }
-  const { members } = topology
+  const { members, writeMembers, pair } = topology
   // Puts with one replica still work on a single disk.
   const isRefused =
-    topology.disks.size === 1 ? capacitiesIn(topology, active).now.nodes === 0 : whyWith(active, members) !== ''
+    topology.disks.size === 1 ? capacitiesIn(topology, active).now.nodes === 0 : whyWith(active, writeMembers) !== ''
   if (isRefused) return ''
-  const after = leaves
-    ? new FailureDomains(members.nodes.filter(({ node }) => !without.some(({ id }) => id === node)))
-    : members
+  const ids = without.map(({ id }) => id)
+  // A server goes on writing alone when the other one is removed, but does not begin for that.
+  const survivor = leaves && pair.writing === undefined ? undefined : survivorWithout(pair, members, ids)
+  const remaining = leaves
+    ? new FailureDomains(members.nodes.filter(({ node }) => !ids.includes(node))).count
+    : writeMembers
+  const after = survivor === undefined ? remaining : aloneMembers(members, survivor)
   return whyWith((node) => !without.includes(node) && active(node), after)
 }

@@ -4,6 +4,7 @@ import type { CountedCopy } from '../../../core/repair/class.ts'
 import type { CopyPlan } from '../../../core/repair/slots.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { RepairClass } from '../../../model/states.ts'
+import { lacksOnlyOtherMachine } from '../alone/repair-wait.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
@@ -75,11 +76,25 @@ export function wouldDoubleUp(
  * True if a removed machine has left too few for the chunk's replicas. A further one would share a machine, and move again
  * when a replacement joins. The chunk no longer lists the replica that it lost.
  */
-export function awaitsReplacement(topology: Topology, need: RepairClass, counted: readonly CountedCopy[]): boolean {
+function awaitsReplacement(topology: Topology, need: RepairClass, counted: readonly CountedCopy[]): boolean {
   if (need !== 'degraded' || topology.live.count.machine < 2 || counted.some(({ leaving }) => leaving)) return false
   const hasReplica = (machine: string): boolean => counted.some((copy) => copy.machine === machine)
   if (!topology.live.nodes.every(({ machine }) => hasReplica(machine))) return false
   return [...topology.nodes.values()].some(
     ({ record, machine }) => record.mode === 'decommissioned' && !hasReplica(machine),
+  )
+}
+
+/** True if a new replica would be deleted again when a machine returns or joins. It then fills no disk beyond 80 %. */
+export function isTemporary(
+  topology: Topology,
+  need: RepairClass,
+  facts: ChunkFacts,
+  counted: readonly CountedCopy[],
+): boolean {
+  return (
+    wouldDoubleUp(topology, need, facts, counted) ||
+    awaitsReplacement(topology, need, counted) ||
+    lacksOnlyOtherMachine(topology, facts, counted)
   )
 }

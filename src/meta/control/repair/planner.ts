@@ -23,7 +23,9 @@ import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { ParkReason, RepairClass } from '../../../model/states.ts'
 import type { ChunkFacts, StripeFacts } from './chunk-facts.ts'
 import type { RepairBudget } from './budget.ts'
-import { awaitsReplacement, type Plan, type PlannerParts, replacedDisk, wouldDoubleUp } from './plan.ts'
+import { awaitedNodes, lacksOnlyOtherMachine } from '../alone/repair-wait.ts'
+import type { NodeView } from '../nodes/views.ts'
+import { isTemporary, type Plan, type PlannerParts, replacedDisk, wouldDoubleUp } from './plan.ts'
 import { takesTemporary } from './stripes/targets.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { classOf, type Redundancy, redundancyOf } from './redundancy.ts'
@@ -149,6 +151,9 @@ export class Planner {
       readyMs = Math.max(readyMs, coarse(this.#context.fromWallMs(expected.untilMs)) + ageMs)
     }
     if (facts.stripe !== undefined && counted.length === 0) readyMs = Math.max(readyMs, this.#outageEndMs(facts.stripe))
+    if (lacksOnlyOtherMachine(topology, facts, counted))
+      for (const node of awaitedNodes(topology))
+        readyMs = Math.max(readyMs, this.#returnDueMs(node, outageWaitMs(this.#context)))
     if (classOf(need, facts, counted) === 'kept') readyMs = Math.max(readyMs, this.#keptReadyMs(sinceMs))
     return need === 'last-copy' ? readyMs : this.#duringChecks(facts, counted, readyMs)
   }
@@ -164,8 +169,12 @@ export class Planner {
     if (outage === undefined) return Number.NEGATIVE_INFINITY
     const nowMs = coarse(this.#context.nowMs())
     if (outage.node === undefined) return (Math.floor(nowMs / recheckMs) + 1) * recheckMs
-    const { disks, mode, maintenanceUntilMs } = outage.node.record
-    const readyMs = this.#downSinceMs(disks[0] ?? 0, nowMs) + outage.waitMs
+    return this.#returnDueMs(outage.node, outage.waitMs)
+  }
+
+  /** Until when repair waits for a node that is away: for `forMs`, and to the end of its maintenance. */
+  #returnDueMs({ record: { disks, mode, maintenanceUntilMs } }: NodeView, forMs: number): number {
+    const readyMs = this.#downSinceMs(disks[0] ?? 0, coarse(this.#context.nowMs())) + forMs
     return mode === 'maintenance'
       ? Math.max(readyMs, coarse(this.#context.fromWallMs(maintenanceUntilMs)) + ageMs)
       : readyMs
@@ -316,7 +325,7 @@ export class Planner {
       exclude.push(...[...topology.disks.keys()].filter((disk) => !this.#parts.takesMoved(disk)))
     if (classOf(item.class, item.facts, counted) === 'kept') exclude.push(...this.#keptForPuts())
     if (isMove) exclude.push(...this.#keptForPuts(), ...this.#confining(counted, staying, wanted))
-    if (wouldDoubleUp(topology, item.class, item.facts, counted) || awaitsReplacement(topology, item.class, counted))
+    if (isTemporary(topology, item.class, item.facts, counted))
       exclude.push(...[...topology.disks.keys()].filter((disk) => !takesTemporary(topology, disk)))
     let deleting = false
     let returns = false

@@ -25,6 +25,7 @@ import type { LeaderContext } from './leader-context.ts'
 import type { Summaries } from '../summaries/summaries.ts'
 import type { Survey } from '../summaries/survey.ts'
 import type { Undo } from '../undo/undo.ts'
+import type { AloneControl } from '../alone/alone-control.ts'
 
 interface Controllers {
   readonly context: LeaderContext
@@ -40,6 +41,7 @@ interface Controllers {
   readonly feedWaiters: FeedWaiters
   readonly gateways: Gateways
   readonly members: MemberControl
+  readonly alone: Pick<AloneControl, 'changed'>
   readonly jobs: JobControl
   readonly erasure: Erasure
   readonly lifecycle: Lifecycle
@@ -116,6 +118,8 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
     case 'machines':
       term.claims.journals.followMembers()
       term.gateways.dropRemoved()
+      term.topology.machinesApplied()
+      term.alone.changed()
       return term.members.changed()
     case 'jobs':
       return term.jobs.changed()

@@ -2,11 +2,11 @@
 
 import { countReplicas } from '../../../core/placement/write-concern.ts'
 import { isStoreError } from '../../../model/errors.ts'
-import { copiesDefault, limits, majority } from '../../../model/limits.ts'
+import { copiesDefault, limits } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { type DiskView, isWritable, type NodeView } from '../nodes/views.ts'
-import { expectsRoom, hasRoom, lacksRoomForFloors, replicasAmong } from '../placement/write-capacity.ts'
+import { expectsRoom, hasRoom, lacksRoomForFloors, quorumOf, replicasAmong } from '../placement/write-capacity.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { chooseStripe, placeStripes } from '../placement/place-stripes.ts'
 import type { SpacePressure } from './pressure.ts'
@@ -35,7 +35,7 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
       const counts = have.includes(disk.number) || (node !== undefined && takes(disk, node))
       return (counts ? topology.locationOf(disk.number) : undefined) ?? []
     })
-    return Math.min(wanted, countReplicas(locations, topology.members.count).count)
+    return Math.min(wanted, countReplicas(locations, topology.writeMembers).count)
   }
   const isOpen = (disk: DiskView, node: NodeView): boolean =>
     request.exclude?.includes(disk.number) !== true && hasRoom(topology, disk, node)
@@ -46,7 +46,8 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
     await pressure.demand(isBlocked)
     // Only a demand counts the room that backups yield, so the leader cannot tell earlier whether waiting helps.
     const lacksMajority = (): boolean =>
-      replicasWith((disk, node) => hasRoom(topology, disk, node) || expectsRoom(disk, node)) < majority(wanted)
+      replicasWith((disk, node) => hasRoom(topology, disk, node) || expectsRoom(disk, node)) <
+      quorumOf(topology, wanted)
     // An older client does not say when it is blocked.
     if (!isBlocked && (isRefused() || (request.waitsForSpace !== true && lacksMajority()))) await pressure.demand(true)
   }
@@ -102,7 +103,7 @@ export async function placeStripesOrWait(
   const ample = writable().filter(({ isShort }) => !isShort)
   if (replicasAmong(topology, ample) >= request.copies || !fitsOn((disk) => isOpen(disk) || disk.isShort)) return reply
   await pressure.demandForStripe()
-  const needed = majority(Math.max(1, request.copies))
+  const needed = quorumOf(topology, Math.max(1, request.copies))
   const replicasWait = await awaitsRoom(topology, pressure, needed)
   const reclaiming = Number(fitsOn((disk) => isOpen(disk) || disk.expectsRoom))
   return { ...place(), reclaiming, full: Number(replicasWait) }

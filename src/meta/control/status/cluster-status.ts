@@ -40,6 +40,7 @@ import type { DiskChecks } from '../reconcile/disk-checks.ts'
 import { checkingChunks, checkingCodes } from './checking-status.ts'
 import { awaitedChunks, hasArchive, restoringCodes } from '../refill/status.ts'
 import type { LongWork } from '../work/long-work.ts'
+import type { AloneControl } from '../alone/alone-control.ts'
 
 export type ControlStatus = Required<
   Pick<
@@ -74,6 +75,7 @@ export interface StatusSources {
   readonly wipes: Pick<Wipes, 'findings'>
   readonly erasure: Pick<Erasure, 'findings' | 'skippedBytes'>
   readonly work: LongWork
+  readonly alone: Pick<AloneControl, 'findings'>
   readonly idleUploads: Pick<IdleUploads, 'describe' | 'notices'>
   /** True when every chunk's spread was checked since the term began and since the failure domains last changed. */
   readonly sawAll: () => boolean
@@ -117,6 +119,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     ...outdatedCodes(sources, context.incarnation, context.points.machines().length > 0),
     ...restoringCodes(awaited, sources.work, restoreObstacle),
     ...addressCodes(sources.topology),
+    ...(await sources.alone.findings()),
     ...codesOf(context, sources, counts, open.size),
     ...(await replicaCodes(sources, counts)),
     ...putCodes,

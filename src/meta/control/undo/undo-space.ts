@@ -10,11 +10,11 @@ import { undoBatchMax } from '../../../core/meta/undo/schema.ts'
 import { type YieldingClaim, yieldsWith } from '../../../core/space/claims.ts'
 import { debtAfter, isFilled, type UndoDebt } from '../../../core/space/undo-debt.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
-import { copiesDefault, limits, majority } from '../../../model/limits.ts'
+import { copiesDefault, limits } from '../../../model/limits.ts'
 import type { Trash } from '../gc/trash.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { type DiskView, isWritable } from '../nodes/views.ts'
-import { replicasAmong } from '../placement/write-capacity.ts'
+import { quorumOf, replicasAmong } from '../placement/write-capacity.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { type Footprint, footprintOf, recordBytes } from '../space/footprint.ts'
 import { SnapshotSpace } from '../volumes/snapshot-space.ts'
@@ -103,7 +103,7 @@ export class UndoSpace {
     const open = [...topology.disks.values()].filter(
       (disk) => !disk.isShort && isWritable(disk, topology.nodeOf(disk.number)),
     )
-    return replicasAmong(topology, open) < majority(topology.limited(copiesDefault))
+    return replicasAmong(topology, open) < quorumOf(topology, topology.limited(copiesDefault))
   }
 
   /** Gives up spare replicas, which it adds to `trimmed`, and then versions until `needs` are met. True if it forgot any. */

@@ -1,8 +1,7 @@
 /** Checks that the replicas of a write are on enough machines and nodes for its concern (docs/RULES.md, rule 10). */
 
-import { copiesNeeded } from '../../../core/meta/objects/acks.ts'
 import { countReplicas } from '../../../core/placement/write-concern.ts'
-import { showCounted } from '../../../model/disks/counted-replicas.ts'
+import { copiesNeeded, showCounted } from '../../../model/disks/counted-replicas.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import type { Topology } from '../../control/nodes/topology.ts'
@@ -15,11 +14,13 @@ export function machineRefusal(
   { copies, concern }: WritePolicy,
 ): StoreError | undefined {
   const needed = copiesNeeded(concern, copies)
-  if (needed === 1 || replicas.length < needed) return undefined
+  const least = copiesNeeded(concern, copies, topology.pair.writing?.acks)
+  if (needed === 1 || replicas.length < least) return undefined
   const members = topology.members.count
   const located = replicas.map(({ disk }) => topology.locationOf(disk)).filter((one) => one !== undefined)
   const counted = countReplicas(located, members)
   if (counted.count >= needed) return undefined
+  if (concern === 'quorum' && countReplicas(located, topology.writeMembers).count >= least) return undefined
   const { unit } = counted
   return new StoreError(
     'FENCED',

@@ -1,6 +1,7 @@
 /** Counts the zones that hold the replicas of a write, by the committed records of disks and nodes (docs/RULES.md, rule 10). */
 
-import { copiesNeeded, isValidReplica } from '../../../core/meta/objects/acks.ts'
+import { isValidReplica } from '../../../core/meta/objects/acks.ts'
+import { copiesNeeded } from '../../../model/disks/counted-replicas.ts'
 import type { CommittedChunk } from '../../../core/meta/schema/commands.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'

@@ -4,7 +4,8 @@
  * entry names.
  */
 
-import { copiesNeeded, isValidReplica } from '../../../core/meta/objects/acks.ts'
+import { isValidReplica } from '../../../core/meta/objects/acks.ts'
+import { copiesNeeded } from '../../../model/disks/counted-replicas.ts'
 import type { CommitCommand, Operation } from '../../../core/meta/schema/commands.ts'
 import { isRecountDue } from '../../../core/meta/objects/losses.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'

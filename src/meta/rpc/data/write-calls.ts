@@ -6,7 +6,7 @@
  * versions apply them alike.
  */
 
-import { copiesNeeded } from '../../../core/meta/objects/acks.ts'
+import { copiesNeeded } from '../../../model/disks/counted-replicas.ts'
 import type { Command, CommitCommand as Commit, CommittedChunk, Operation } from '../../../core/meta/schema/commands.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'

@@ -20,7 +20,7 @@ import { onAbort } from '../../../base/async/on-abort.ts'
 import { emptyBytes, equalBytes } from '../../../base/bytes.ts'
 import type { CountedReplicas } from '../../../model/disks/counted-replicas.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
-import { limits, majority } from '../../../model/limits.ts'
+import { limits } from '../../../model/limits.ts'
 import type { WriteConcern } from '../../../model/states.ts'
 import type { Env } from '../../../ports/env.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -98,11 +98,6 @@ const isMoving = ({ put }: PendingReplica): boolean => put?.isMoving === true
 
 /** Only then may another disk of the same machine take its place. That is no remedy for bytes that have not arrived. */
 const hasSlowDisk = (copy: PendingReplica | undefined): boolean => copy?.isSlow === true && copy.put?.isSending !== true
-
-export function neededAcks(concern: WriteConcern, copies: number): number {
-  if (concern === 'all') return copies
-  return concern === 'quorum' ? majority(copies) : 1
-}
 
 export class ChunkWrite implements WatchedWrite {
   readonly length: number
@@ -185,7 +180,7 @@ export class ChunkWrite implements WatchedWrite {
 
   /** Acknowledgements that the write concern requires. */
   get needed(): number {
-    return neededAcks(this.#options.concern, this.#copies)
+    return this.#deps.placements.domains.needed(this.#options.concern, this.#options.copies)
   }
 
   /**
@@ -417,8 +412,10 @@ export class ChunkWrite implements WatchedWrite {
     const { copies, keepStragglers } = this.#options
     this.#checkDone()
     if (this.#over) return
-    // The write lacks only a second zone. The leader may know by now that it is down.
-    if (!this.#isMet && this.suffices(this.#acks)) this.#deps.placements.refreshZones(copies)
+    // The write may lack only a second zone or server. The leader may know by now that it is down.
+    const { placements } = this.#deps
+    if (!this.#isMet && (placements.domains.hasWitness || this.suffices(this.#acks)))
+      placements.refreshDomains(copies, () => this.#followDomains())
     // Without room among the stragglers, a moving one keeps its share of the budget, which slows the writer.
     const moves = this.#moves
     if (this.#isMet && keepStragglers?.() === false && !moves) return this.abandonStragglers()
@@ -431,6 +428,15 @@ export class ChunkWrite implements WatchedWrite {
       this.#replace(copy.target, undefined)
     }
     if (!this.#isMet || moves) this.#deps.writes.watchOn(this)
+  }
+
+  /** While a server writes alone, the replicas on the other one no longer count, so the write may need further disks. */
+  #followDomains(): void {
+    this.#checkDone()
+    const [open] = this.#open.values()
+    if (this.#over || this.#isMet || this.#searches > 0 || !this.#deps.placements.domains.isAlone) return
+    if (open !== undefined && !this.suffices([...this.#acks, ...this.#open.values()]))
+      this.#replace(open.target, undefined)
   }
 
   get #moves(): boolean {

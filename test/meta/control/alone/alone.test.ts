@@ -1,0 +1,209 @@
+/** Two servers and a witness, on the real controllers and state machine: one server writes alone (pair rules 2 to 6). */
+
+import { expect } from 'chai'
+import { emptyBytes } from '../../../../src/base/bytes.ts'
+import type { MetaConfig } from '../../../../src/config/types.ts'
+import { machineRefusal } from '../../../../src/meta/rpc/data/commit-machines.ts'
+import type { WriteConcern } from '../../../../src/model/states.ts'
+import { type FakeNode, hex } from '../fake-node.ts'
+import { ControlWorld } from '../world.ts'
+
+/** Repair waits twelve times as long for a server. */
+const waitDegradedMs = 3000
+const repair = { waitDegradedMs, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 4, stormMs: 0 }
+
+describe('controllers: one of two servers writes alone', () => {
+  let world: ControlWorld
+  let lease: number
+  let chunks = 0
+
+  afterEach(() => world.stopWithoutErrors())
+
+  const nodesOn = (machine: string): FakeNode[] => world.nodes.filter((node) => node.machine === machine)
+  const leader = () => world.control.leader()
+  const writer = (): string | undefined => leader().topology.pair.writing?.machine
+  const finding = async () => (await world.control.status()).codes?.find(({ code }) => code === 'WRITING_ALONE')
+  const canLose = async () => (await world.control.status()).tolerance?.data?.machines
+  const placed = (): number[] => world.control.place({ copies: 3, knowsMachines: true }).placements![0]!.disks!
+  const kill = (machine: string): void => nodesOn(machine).forEach((node) => node.kill())
+  const revive = (machine: string): void => nodesOn(machine).forEach((node) => node.restart())
+  const store = (on: readonly number[], copies = 3): Promise<number> => world.chunk(lease, chunks++, copies, on)
+
+  /** `hosts` has one letter for each storage node, which has one disk. */
+  async function start(hosts: string, { hasWitness = true, config = {} as Partial<MetaConfig> } = {}): Promise<void> {
+    world = await ControlWorld.make(Array<string>(hosts.length).fill('z'), { repair, ...config }, 7)
+    for (const [at, node] of world.nodes.entries()) {
+      node.machine = hosts.charAt(at)
+      node.machineReport = { name: node.machine, declared: true, boot: node.machine }
+      node.versionMax = 7
+      node.cut()
+      node.attach()
+    }
+    if (hasWitness) await joinWitness()
+    lease = await world.lease()
+    await world.advance(2000)
+  }
+
+  async function joinWitness(): Promise<void> {
+    const [id, names] = ['0'.repeat(12), { zone: '', s3Names: [], storageIds: [], metaId: '' }]
+    const keys = { publicKey: Uint8Array.of(1), replacesKey: emptyBytes }
+    for (const command of [
+      { kind: 'importAuthority', cert: 'ca', sealedKey: emptyBytes, certificateMs: 1e9, adminKeyId: '', s3KeyId: '' },
+      { kind: 'createToken', id, secretHash: new Uint8Array(32), role: 'witness', usesMax: 0, ttlMs: 1e6 },
+      { kind: 'joinMachine', tokenId: id, name: 'w', host: '10.0.0.9', port: 7400, ...names, ...keys },
+    ] as const)
+      expect(await world.propose(command)).to.include({ ok: true })
+  }
+
+  /** Like a client's commit: the leader's check, and then `apply`. */
+  async function isAccepted(on: readonly number[], concern: WriteConcern = 'quorum'): Promise<boolean> {
+    const acks = on.map((number) => ({ disk: world.node(number).disk, generation: world.node(number).generation }))
+    if (machineRefusal(leader().topology, acks, { copies: 3, concern }) !== undefined) return false
+    const chunk = { id: lease + chunks++, length: 1000, root: new Uint8Array(8), acks, copying: [] }
+    for (const number of on) world.node(number).chunks.set(chunk.id, 'good')
+    const commit = { commitId: hex(chunk.id), lease, chunks: [chunk], copies: 3, concern }
+    return (await world.propose({ kind: 'commitChunks', ...commit })).ok
+  }
+
+  it('takes quorum puts on two disks of the survivor, and only there', async () => {
+    await start('aabbb')
+    expect(await isAccepted([3, 4])).to.equal(false)
+    for (const node of nodesOn('a')) node.silent = true
+    await world.until('b writes alone', () => writer() === 'b', 4000)
+    const own = nodesOn('b').map(({ disk }) => disk)
+    expect(placed())
+      .to.have.length(2)
+      .and.satisfy((disks: number[]) => disks.every((disk) => own.includes(disk)))
+    expect([await isAccepted([3, 4]), await isAccepted([3]), await isAccepted([1, 2])]).to.eql([true, false, false])
+    expect(await isAccepted([3, 4, 5], 'all')).to.equal(false)
+    expect((await world.control.status()).codes?.map(({ code }) => code)).to.not.include('PUTS_REFUSED')
+  })
+
+  it('takes them on its only disk, until the other server is back', async () => {
+    await start('aab')
+    kill('a')
+    await world.until('b writes alone', () => writer() === 'b')
+    expect(await isAccepted([3])).to.equal(true)
+    revive('a')
+    await world.until('it ends', () => writer() === undefined)
+    expect([await isAccepted([3]), await isAccepted([1, 3])]).to.eql([false, true])
+  })
+
+  it('begins when the only disk of a running server fails, and not when it is full', async () => {
+    await start('abb')
+    world.node(1).freeForNewBytes = 0
+    await world.advance(5000)
+    expect(writer()).to.equal(undefined)
+    world.node(1).state = 'failed'
+    await world.until('b writes alone', () => writer() === 'b', 5000)
+  })
+
+  for (const [what, hosts, hasWitness] of [
+    ['without a witness', 'aabb', false],
+    ['with a third machine', 'abc', true],
+  ] as const) {
+    it(`does not begin ${what}`, async () => {
+      await start(hosts, { hasWitness })
+      for (const node of world.nodes) if (node.machine !== 'b') node.kill()
+      await world.advance(12_000)
+      expect(writer()).to.equal(undefined)
+    })
+  }
+
+  it('counts the silence of a server from the loss of the last leader', async () => {
+    await start('aabb')
+    for (const node of nodesOn('a')) node.silent = true
+    world.resign()
+    const lastHeardMs = world.clock.monotonicMs()
+    await world.advance(1500)
+    world.back({ leader: 'ma', lastHeardMs, detectedMs: lastHeardMs + 500 })
+    await world.settle()
+    for (const node of nodesOn('b')) node.attach()
+    await world.advance(1200)
+    expect(writer()).to.equal(undefined)
+    await world.advance(500)
+    expect(writer()).to.equal('b')
+  })
+
+  it('says since when and how much, and calls no machine spare until only the new chunks are copied', async () => {
+    await start('aabb')
+    await store([1, 2, 3])
+    await store([1, 3, 4])
+    kill('a')
+    await world.until('b writes alone', () => writer() === 'b')
+    const fresh = [await store([3, 4]), await store([3, 4], 2)]
+    await world.advance(20_000)
+    expect((await finding())?.summary).to.match(
+      /^machine b writes alone since [\d-]+ [\d:]+ UTC; 2(\.0)? KiB exist only there/,
+    )
+    expect(world.copied).to.eql([])
+    for (const node of nodesOn('a')) node.copyAnswerMs = 3000
+    revive('a')
+    await world.until('it ends', () => writer() === undefined)
+    expect((await finding())?.summary)
+      .to.include('wrote alone')
+      .and.include('keep b running')
+    await world.until('the finding ends', async () => {
+      if (world.copied.length < fresh.length) expect(await canLose()).to.equal(0)
+      return (await finding()) === undefined
+    })
+    expect(world.copied).to.have.members(fresh)
+    await world.until('a machine may fail', async () => (await canLose()) === 1)
+  })
+
+  it('repairs a corrupt replica at once, and the rest after the wait on disks below 80 %', async () => {
+    await start('aabbb')
+    const [lone, damaged] = [await store([1, 2, 3]), await store([1, 3, 4])]
+    kill('a')
+    await world.until('b writes alone', () => writer() === 'b')
+    world.node(4).chunks.set(damaged, 'bad')
+    await world.control.reportReplica({ chunk: damaged, disk: world.node(4).disk, code: 'CORRUPT' })
+    await world.until('its repair', () => world.copied.includes(damaged), 10_000)
+    expect(world.copied).to.not.include(lone)
+    Object.assign(world.node(5), { liveBytes: 90 * 2 ** 30, freeForNewBytes: 10 * 2 ** 30 })
+    await world.until('the copy', () => world.copied.includes(lone), 15 * waitDegradedMs)
+    await world.advance(3000)
+    expect(await world.copiesOf(lone)).to.eql(['s3', 's4'])
+  })
+
+  it('lets either server stop, but not the one that has the only replicas', async () => {
+    await start('aabb')
+    await store([1, 2, 3])
+    const impactOf = async (machine: string) => {
+      const nodes = [...leader().topology.nodes.values()].filter((node) => node.machine === machine)
+      const { lost, belowFloor, lessSpread, putsRefused } = await leader().nodeAdmin.impact(nodes, 'maintenance')
+      return { lost, belowFloor, lessSpread, putsRefused }
+    }
+    const harmless = { lost: 0, belowFloor: 0, lessSpread: 0, putsRefused: '' }
+    expect([await impactOf('a'), await impactOf('b')]).to.eql([harmless, harmless])
+    for (const { id } of nodesOn('a')) await leader().nodeAdmin.setMode(id, 'maintenance', 3_600_000)
+    await world.until('b writes alone', () => writer() === 'b', 1000)
+    const fresh = await store([3, 4])
+    await world.advance(15 * waitDegradedMs)
+    for (const node of nodesOn('a')) node.copyAnswerMs = 3000
+    for (const { id } of nodesOn('a')) await leader().nodeAdmin.setMode(id, 'activate')
+    await world.until('it ends', () => writer() === undefined)
+    expect(await impactOf('b')).to.include({ lost: 1 })
+    await world.until('the finding ends', async () => (await finding()) === undefined, 10_000)
+    expect([world.copied, await impactOf('b')]).to.eql([[fresh], harmless])
+  })
+
+  it('keeps the period of each server when they fail in turn, also across an election', async () => {
+    await start('aabb')
+    kill('a')
+    await world.until('b writes alone', () => writer() === 'b')
+    await store([3, 4])
+    kill('b')
+    revive('a')
+    await world.until('a writes alone', () => writer() === 'a')
+    world.resign()
+    world.back()
+    await world.settle()
+    for (const node of nodesOn('a')) node.attach()
+    await world.advance(12_000)
+    const found = (await world.control.status()).codes?.filter(({ code }) => code === 'WRITING_ALONE')
+    expect(found?.map(({ summary }) => summary).join()).to.match(/b wrote alone.*start b, because.*a writes alone/)
+    revive('b')
+    await world.until('both findings end', async () => (await finding()) === undefined)
+  })
+})

@@ -30,6 +30,19 @@ export interface JoinSteps {
   readonly flags: readonly string[]
 }
 
+/** What a witness machine knows without asking the cluster. */
+export interface WitnessStatus {
+  readonly machine: string
+  readonly clusterId: string
+  readonly state: 'voting' | 'spare' | 'joining' | 'lost' | 'no leader' | 'failing' | 'stopped'
+  /** The addresses of the servers' meta nodes. */
+  readonly servers: readonly string[]
+  readonly notes: readonly string[]
+  readonly dir: string
+  /** Empty unless something is wrong. */
+  readonly logs: readonly LogLine[]
+}
+
 export interface Surroundings {
   /** Opens the store that --meta, --profile, the environment or --dir name. */
   connect(
@@ -55,6 +68,8 @@ export interface Surroundings {
   readonly clientVariables?: (options: CommonOptions) => Promise<Readonly<Record<string, string>>>
   /** Undefined unless this machine has a server of that cluster. */
   readonly joinSteps?: (options: CommonOptions, clusterId: string) => Promise<JoinSteps | undefined>
+  /** Undefined unless the command runs on a witness machine, and has no key for the cluster. */
+  readonly witnessStatus?: (options: CommonOptions) => Promise<WitnessStatus | undefined>
   /** The addresses and the CA of the secure cluster in the data directory. */
   readonly clusterAccess?: (
     options: CommonOptions,

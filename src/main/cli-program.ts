@@ -43,6 +43,7 @@ function processSurroundings(): Surroundings {
     listArchive: async (...given) => (await import('./archiver/list.ts')).listArchive(...given),
     clientVariables: async (options) => (await import('./commands/env-command.ts')).variablesOf(options, true),
     joinSteps: async (...given) => (await import('./server/steps/join-steps.ts')).joinStepsOf(...given),
+    witnessStatus: async (options) => (await import('./discovery/witness-status.ts')).witnessStatusOf(options),
     clusterAccess: async (options) => (await import('./commands/env-command.ts')).clusterAccessOf(options),
     useRelease: async (...given) => (await import('./server/releases/choose.ts')).useRelease(...given),
     stdout: process.stdout,

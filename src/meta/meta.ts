@@ -23,6 +23,7 @@ import { serveJournal } from './journal/serve.ts'
 import { serveBackups } from './recovery/backup.ts'
 import { createCalls, redirectWithoutState } from './rpc/handlers.ts'
 import { readIdentity } from './common/identity.ts'
+import { listedPeers } from './common/listed-peers.ts'
 import { AlertExchange } from './alerts/exchange.ts'
 import { Caller } from './rpc/callers.ts'
 import { FailureNote } from './state/failure-note.ts'
@@ -184,6 +185,7 @@ class Node implements MetaNode {
       machine: this.#machine,
       replicator: this.#replicator,
       control: this.#control,
+      answered: (id, roundTripMs) => this.#enrollment.witnesses.answered(id, roundTripMs),
       anonymous: () => this.#guard?.anonymous.list() ?? [],
       clientCertificates: (nowMs) => this.#guard?.certificates.list(nowMs) ?? [],
       fatal,
@@ -211,10 +213,13 @@ class Node implements MetaNode {
         endpointReports: this.#enrollment.endpointReports,
         machineRequests: this.#enrollment.requests,
         releases: this.#enrollment.releases,
+        witnesses: this.#enrollment.witnesses,
         meter: this.#meter,
       }),
     )
-    const members = new MemberNotices(() => this.status().peers.map(({ addresses }) => addresses))
+    const hasMachines = (): boolean =>
+      this.#machine.cluster() !== undefined && this.#machine.points.machines().length > 0
+    const members = new MemberNotices(() => listedPeers(this.status(), hasMachines()).map(({ addresses }) => addresses))
     this.#replicator.onMembers(() => {
       members.changed()
       this.#enrollment.sessions.changed()

@@ -38,6 +38,8 @@ export interface Method<RequestIn, ReplyIn, RequestOut = RequestIn, ReplyOut = R
   decodeReply(bytes: Uint8Array): ReplyIn
   /** True for streams without bulk data whose messages are frequent enough to be worth a connection of their own. */
   readonly frequent?: boolean
+  /** The server may have the certificate of a witness. Only for calls that carry neither metadata nor a secret. */
+  readonly reachesWitness?: boolean
   /**
    * Set for streams with bulk data. Data messages may arrive split into smaller ones. Their bytes are not copied and
    * must not change until sent. Bytes passed to a server handler are valid until it returns. A client owns the bytes it

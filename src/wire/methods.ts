@@ -440,11 +440,16 @@ const raftMessages = method(
   v1.RaftWelcome,
 )
 
+/** The same call, for a server that may be a witness. */
+export function toWitness<M extends object>(call: M): M {
+  return { ...call, reachesWitness: true }
+}
+
 export const raftMethods = {
   messages: { ...raftMessages, frequent: true, encodeRequest: encodeRaftFrame } satisfies typeof raftMessages,
   snapshot: method(`${raft}Snapshot`, 'stream', 'meta-node', v1.SnapshotPiece, v1.SnapshotDone),
-  hello: method(`${raft}Hello`, 'unary', 'meta-node', v1.HelloRequest, v1.HelloReply),
-  form: method(`${raft}Form`, 'unary', 'meta-node', v1.FormRequest, v1.FormReply),
+  hello: toWitness(method(`${raft}Hello`, 'unary', 'meta-node', v1.HelloRequest, v1.HelloReply)),
+  form: toWitness(method(`${raft}Form`, 'unary', 'meta-node', v1.FormRequest, v1.FormReply)),
   requestSurvey: method(`${raft}RequestSurvey`, 'unary', 'meta-node', v1.RequestSurveyRequest, v1.LeaderAck),
   survey: method(`${raft}Survey`, 'unary', 'meta-node', v1.SurveyRequest, v1.SurveyReply),
   offerMasterKey: method(

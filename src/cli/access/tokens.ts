@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { quoted } from '../../drills/schedule.ts'
 import { defaultPorts, hostOf } from '../../model/address.ts'
-import { enrollmentLimits, machineRoles } from '../../model/enrollment/machines.ts'
+import { enrollmentLimits, type MachineRole, machineRoles } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
@@ -28,7 +28,7 @@ interface CreateFlags extends CommonOptions {
 
 export function tokenOptionsOf(flags: CreateFlags): CreateTokenOptions {
   const role = machineRoles.find((one) => one === flags.role)
-  if (role === undefined) throw new StoreError('USAGE', `--role ${quote(flags.role)} is not server or storage`)
+  if (role === undefined) throw new StoreError('USAGE', `--role ${quote(flags.role)} is not server, storage or witness`)
   if (flags.uses !== undefined && !/^[1-9]\d{0,8}$/.test(flags.uses)) {
     throw new StoreError('USAGE', `--uses ${quote(flags.uses)} is not a number of machines: give 1 or more`)
   }
@@ -37,10 +37,11 @@ export function tokenOptionsOf(flags: CreateFlags): CreateTokenOptions {
 }
 
 /** The command for a new machine, with the leader's address. A caller who may not read the status gets a placeholder. */
-function commandOf(status: ClusterStatus | undefined, steps?: JoinSteps): string {
+function commandOf(status: ClusterStatus | undefined, steps?: JoinSteps, role?: MachineRole): string {
   const address = steps?.address ?? status?.meta.find(({ role }) => role === 'leader')?.address ?? 'HOST'
   const host = address.replace(new RegExp(`:${defaultPorts.meta}$`), '')
-  const flags = ['--token-file FILE --data DIR --disk DIR', ...(steps?.flags ?? [])].join(' ')
+  const ofDisks = role === 'witness' ? [] : ['--disk DIR', ...(steps?.flags ?? [])]
+  const flags = ['--token-file FILE --data DIR', ...ofDisks].join(' ')
   return `holdfast server --join ${quoted([host])} ${flags}`
 }
 
@@ -52,6 +53,12 @@ export async function joinAdvice(store: Store, limits: CallLimits): Promise<{ co
   return { command: commandOf(status), ...(isClosed && { isClosed }) }
 }
 
+const powers: Readonly<Record<MachineRole, string>> = {
+  server: 'A server token gives full control of the cluster: keep it secret.',
+  storage: 'A storage token admits machines that store and can read chunks: keep it secret.',
+  witness: 'A witness token admits machines that vote beside two servers, and get no data: keep it secret.',
+}
+
 async function create(run: Run, flags: CommonOptions, options: CreateTokenOptions): Promise<void> {
   const created = await run.store.admin.tokens.create({ ...options, ...run.limits })
   run.result({ ...created, role: options.role }, created.token)
@@ -60,12 +67,10 @@ async function create(run: Run, flags: CommonOptions, options: CreateTokenOption
   const steps = status && (await run.surroundings.joinSteps?.(flags, status.clusterId).catch(() => undefined))
   const remarks = [
     `Token ${created.id} is valid until ${showTime(created.expiresMs)} UTC.`,
-    options.role === 'server'
-      ? 'A server token gives full control of the cluster: keep it secret.'
-      : 'A storage token admits machines that store and can read chunks: keep it secret.',
+    powers[options.role ?? 'server'],
     ...(steps?.lines ?? []),
     'Copy the token into a file on the new machine, and run there:',
-    `  ${commandOf(status, steps)}`,
+    `  ${commandOf(status, steps, options.role)}`,
     'With sudo and --systemd, leave out --token-file and --data, and paste the token.',
   ]
   run.surroundings.stderr.write(`${remarks.join('\n')}\n`)
@@ -91,10 +96,17 @@ export function addTokenCommands(program: Command, surroundings: Surroundings): 
   const token = program.command('token').description('create, list and revoke the tokens with which machines join')
   withCommon(token.command('create'))
     .description('print a new join token, alone on stdout')
-    .option('--role <role>', 'server, which gives full control, or storage', 'server')
+    .option('--role <role>', 'server, which gives full control, storage, or witness, which only votes', 'server')
     .option('--ttl <time>', 'how long the token is valid', '24h')
     .option('--uses <n>', 'how many machines it admits (default: no limit)')
-    .addHelpText('after', examples('holdfast token create > token', 'holdfast token create --role storage --uses 1'))
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast token create > token',
+        'holdfast token create --role storage --uses 1',
+        'holdfast token create --role witness',
+      ),
+    )
     .action((flags: CreateFlags) => {
       const options = tokenOptionsOf(flags)
       return runWithStore(surroundings, flags, (run) => create(run, flags, options))

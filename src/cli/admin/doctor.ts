@@ -22,6 +22,7 @@ import { archiveVersion } from '../../model/replication/jobs.ts'
 import { noArchive } from '../archive/facts.ts'
 import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
+import { showedWitness } from '../summary/witness.ts'
 import { listDisks } from '../../sdk/disks/list.ts'
 import { lacksSmart, showDiskProblems, showSmartCoverage } from '../disks/text.ts'
 import { type Offer, type SavingOffer, savingOffer, showOffer, speedOffer, undoOf } from '../erasure/offer.ts'
@@ -309,7 +310,12 @@ function show(diagnosis: Diagnosis): string {
 }
 
 /** `sections` receives the cluster's part of a bug report. */
-function doctor(surroundings: Surroundings, flags: CommonOptions, sections?: Record<string, unknown>): Promise<void> {
+async function doctor(
+  surroundings: Surroundings,
+  flags: CommonOptions,
+  sections?: Record<string, unknown>,
+): Promise<void> {
+  if (await showedWitness(surroundings, flags)) return
   return runWithStore(surroundings, flags, async (run) => {
     const diagnosis = await diagnose(run, flags.meta === undefined ? flags.dir : null)
     run.result(diagnosis, show(diagnosis))

@@ -32,6 +32,7 @@ import { showScrubLine } from './scrub.ts'
 import { showSpaceLines } from './space.ts'
 import { showShare } from '../tasks/work.ts'
 import { endpointRows } from '../endpoint/rows.ts'
+import { showedWitness } from '../summary/witness.ts'
 import { showLeaderlessSummary, showSummary } from '../summary/text.ts'
 
 const watchMs = 1000
@@ -262,8 +263,9 @@ export function addStatusCommands(program: Command, surroundings: Surroundings):
     .option('--details', 'show all findings, nodes and disks; the default in a pipe')
     .option('--summary', 'show only the summary; the default on a terminal')
     .option('--watch', 'refresh every second')
-    .action((flags: StatusFlags) =>
-      runWithStore(surroundings, flags, async (run) => {
+    .action(async (flags: StatusFlags) => {
+      if (await showedWitness(surroundings, flags)) return
+      await runWithStore(surroundings, flags, async (run) => {
         if (flags.details === true && flags.summary === true)
           throw new StoreError('USAGE', 'give either --details or --summary')
         const isSummary = !run.json && flags.details !== true && (flags.summary ?? surroundings.stdout.isTTY === true)
@@ -279,6 +281,6 @@ export function addStatusCommands(program: Command, surroundings: Surroundings):
         )
         run.result(status, await textOf(run, status, isSummary))
         if (isLeaderless(status)) throw new ExitWith(errorTable.NO_QUORUM.exit)
-      }),
-    )
+      })
+    })
 }

@@ -33,6 +33,7 @@ const urgentNotices: readonly string[] = [
   'UNDO_SHORT',
   'META_FILLING_UP',
   'INSECURE',
+  'WITNESS_SHARES_HOST',
   'JOURNAL_LAGGING',
   'BACKUP_STALE',
   'REHEARSAL_FAILED',

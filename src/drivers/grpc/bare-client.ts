@@ -23,7 +23,7 @@ import type { Timer } from '../../ports/clock.ts'
 import { StoreError } from '../../model/errors.ts'
 import { secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
-import { type Dialer, type DialOutcome, roleFor } from '../tls/dialer.ts'
+import { type DialedCall, type Dialer, type DialOutcome, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { MessageStream } from './bare.ts'
 import { isYoung, reusableUntilMs } from '../net/connection-reuse.ts'
@@ -97,8 +97,8 @@ export class BareConnections {
     this.#dialer = dialer
   }
 
-  #acquire(address: string, path: string, flow: Flow): Connection {
-    const role = this.#dialer && roleFor(path)
+  #acquire(address: string, method: DialedCall, flow: Flow): Connection {
+    const role = this.#dialer && roleFor(method)
     const key = `${flow} ${role} ${address} ${this.#dialer?.certificateId}`
     const known = this.#connections.get(key)
     if (known !== undefined && isReusable(known)) {
@@ -223,9 +223,10 @@ export class BareConnections {
    * Opens a stream to `path` at `address`. Throws only if the key is malformed or HTTP/2 throws. All other failures go to
    * `events.closed`, after this returns.
    */
-  open(address: string, path: string, flow: Flow, doing: string, events: BareStreamEvents): BareStream {
+  open(address: string, method: DialedCall, flow: Flow, doing: string, events: BareStreamEvents): BareStream {
+    const { path } = method
     const key = this.#dialer?.keyHeaders(path)
-    const connection = this.#acquire(address, path, flow)
+    const connection = this.#acquire(address, method, flow)
     const call = new ClientCall(doing, events)
     const start = (session: ClientHttp2Session): void => {
       const stream = session.request({ ...requestHeaders, ':path': path, ...(key && { ...key, ...secretHeaders }) })

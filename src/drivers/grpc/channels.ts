@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { CallCredentials, ChannelCredentials, Client, credentials, type experimental } from '@grpc/grpc-js'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
-import { type Dialer, type DialTarget, roleFor } from '../tls/dialer.ts'
+import { type DialedCall, type Dialer, type DialTarget, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { reusableUntilMs } from '../net/connection-reuse.ts'
 
@@ -90,9 +90,9 @@ export class ChannelPool {
     this.#dialer = dialer
   }
 
-  /** A channel for calls of `path`. The caller must `release` it. */
-  acquire(address: string, path: string): Channel {
-    const role = this.#dialer && roleFor(path)
+  /** A channel for such calls. The caller must `release` it. */
+  acquire(address: string, call: DialedCall): Channel {
+    const role = this.#dialer && roleFor(call)
     const key = role === undefined ? address : `${role} ${address} ${this.#dialer?.certificateId}`
     let channel = this.#channels.get(key)
     if (channel === undefined || performance.now() > channel.reusableUntilMs) {

@@ -131,7 +131,7 @@ class GrpcClientDriver implements NetClient {
       checkPeer(address, method.path)
       const body = asBuffer(method.encodeRequest(request))
       const metadata = this.#metadataFor(method.path)
-      const channel = pool.acquire(address, method.path)
+      const channel = pool.acquire(address, method)
       const unlisten = options.signal && onAbort(options.signal, () => call.cancel())
       const done = (error: ServiceError | null, reply?: Buffer): void => {
         unlisten?.()
@@ -190,7 +190,7 @@ class GrpcClientDriver implements NetClient {
     flow: Flow,
     accepted: () => void = () => undefined,
   ): Duplex<QO, RI> {
-    const bare = this.#bare.open(address, method.path, flow, doing, {
+    const bare = this.#bare.open(address, method, flow, doing, {
       accepted: () => {
         timer.cancel()
         accepted()
@@ -238,7 +238,12 @@ class GrpcClientDriver implements NetClient {
   #openLane<QI, RI, QO, RO>(address: string, method: Method<QI, RI, QO, RO>, doing: string): Duplex<QO, RI> {
     const { path } = method
     const isBulk = method.bulk !== undefined
-    const target = { path, isBulk, metadata: this.#dialer?.keyHeaders(path) }
+    const target = {
+      path,
+      reachesWitness: method.reachesWitness === true,
+      isBulk,
+      metadata: this.#dialer?.keyHeaders(path),
+    }
     const deferred = new DeferredDuplex<QO, RI>((message) => (isBulk ? 0 : method.encodeRequest(message).length))
     const known = deferred as Duplex<QO, RI> as Duplex<never, never>
     const openedMs = performance.now()

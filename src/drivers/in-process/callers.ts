@@ -54,7 +54,7 @@ export class Callers {
       return { peer: sourceOf(address), tls: undefined, isTrusted: () => true }
     }
     if (own === undefined || security === undefined || security.mode() === 'off') return undefined
-    const role = roleFor(path)
+    const role = roleFor({ path })
     const key = `${address} ${role}`
     const known = this.#handshakes.get(server) ?? new Map<string, Handshake>()
     const last = known.get(key)

@@ -11,7 +11,7 @@ import { splitAddress } from '../../model/address.ts'
 import type { StoreError } from '../../model/errors.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
 import { readInto, reset, type SocketReader } from '../net/sockets.ts'
-import { type Dialed, type Dialer, roleFor } from '../tls/dialer.ts'
+import { type Dialed, type DialedCall, type Dialer, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { errorOfDetail, errorOfDial, errorOfStatus } from '../grpc/status.ts'
 import { isWelcome, encodeHello, startsLane, welcomeBytes } from './frames.ts'
@@ -29,8 +29,7 @@ export interface LaneCall extends DuplexEnd {
   onClosed(handler: (error: StoreError | undefined) => void): void
 }
 
-export interface LaneTarget {
-  readonly path: string
+export interface LaneTarget extends DialedCall {
   readonly isBulk: boolean
   /** Sent only after the dialer has verified the peer. */
   readonly metadata: Readonly<Record<string, string>> | undefined
@@ -57,7 +56,7 @@ export function connectLane(
 ): () => void {
   if (dialer === undefined) return greet(method, doing, outcome, (reader) => connectPlain(address, reader))
   // A TLS proxy that knows only h2 would fail a handshake that offers only the lane.
-  const target = { address, role: roleFor(method.path), protocols: [alpn.lane, alpn.http2] }
+  const target = { address, role: roleFor(method), protocols: [alpn.lane, alpn.http2] }
   let cancel = dialer.dial(target, {
     failed: (error) => outcome.unreachable(errorOfDial(error, doing)),
     connected: (dialed) => {

@@ -19,10 +19,12 @@ import {
   encodeKeyHeader,
   formatRelayed,
   type NodeRole,
+  nodeRoleOf,
   relayedHeader,
   secretKeyHeader,
   sessionTokenHeader,
 } from '../../model/access/security.ts'
+import type { Method } from '../../ports/net.ts'
 import { every } from '../system/shared-timer.ts'
 import { dialUnixSocket } from '../lane/unix-socket.ts'
 import { reset } from '../net/sockets.ts'
@@ -39,14 +41,18 @@ const roleOfService: Readonly<Record<string, NodeRole>> = {
   'holdfast.v1.Storage': 'storage',
 }
 
-/** The role that a server needs to receive calls of `path`. Undefined if any node may. */
-export function roleFor(path: string): NodeRole | undefined {
+export type DialedCall = Pick<Method<unknown, unknown>, 'path' | 'reachesWitness'>
+type ServerRole = NodeRole | 'meta or witness'
+
+/** The role that a server needs to receive the call. Undefined if any node may. */
+export function roleFor({ path, reachesWitness }: DialedCall): ServerRole | undefined {
+  if (reachesWitness === true) return 'meta or witness'
   return roleOfService[path.slice(1, path.lastIndexOf('/'))]
 }
 
 export interface DialTarget {
   readonly address: string
-  readonly role: NodeRole | undefined
+  readonly role: ServerRole | undefined
   /** ALPN names. */
   readonly protocols: readonly string[]
 }
@@ -118,13 +124,14 @@ function nameProblem(leaf: X509Certificate, host: string): string | undefined {
   return `is not valid for the name ${host} (it names ${listed}); connect by a name that it has, or issue it again with this one`
 }
 
-function roleProblem(peer: Peer, role: NodeRole | undefined, material: TlsMaterial): string | undefined {
+function roleProblem(peer: Peer, role: ServerRole | undefined, material: TlsMaterial): string | undefined {
   const identity = peer.identity()
   if (identity === undefined) return 'names no Holdfast node: it needs the URI spiffe://CLUSTER/ROLE/NODE'
   const cluster = material.own?.identity.cluster ?? identity.cluster
   if (identity.cluster !== cluster) return `belongs to cluster ${identity.cluster}, not to ${cluster}`
-  if (role === undefined || identity.role === role) return undefined
-  return `has the role ${identity.role} (node ${identity.node}), but this call needs a ${role} node; check the address`
+  const [needed, found] = role === 'meta or witness' ? ['meta', nodeRoleOf(identity.role)] : [role, identity.role]
+  if (needed === undefined || found === needed) return undefined
+  return `has the role ${identity.role} (node ${identity.node}), but this call needs a ${needed} node; check the address`
 }
 
 /** Throws TLS_FAILED unless the peer may receive the calls of `target`. */

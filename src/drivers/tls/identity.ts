@@ -4,7 +4,7 @@ import type { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { domainToASCII } from 'node:url'
 import { isNodeId } from '../../model/ids.ts'
-import { type NodeIdentity, type NodeRole, nodeRoles } from '../../model/access/security.ts'
+import { type CertificateRole, certificateRoles, type NodeIdentity } from '../../model/access/security.ts'
 
 export interface Validity {
   readonly notBeforeMs: number
@@ -16,7 +16,7 @@ export function isClusterName(name: string): boolean {
   return /^[a-z0-9][a-z0-9._-]{0,254}$/.test(name)
 }
 
-export function identityUri(cluster: string, role: NodeRole, node: string): string {
+export function identityUri(cluster: string, role: CertificateRole, node: string): string {
   return `spiffe://${cluster}/${role}/${node}`
 }
 
@@ -65,7 +65,7 @@ export function validityOf(certificate: X509Certificate): Validity {
 export function identityOf(certificate: X509Certificate): NodeIdentity | undefined {
   const [uri = '', second] = urisOf(certificate).filter((one) => /^"?spiffe:/i.test(one))
   const [, cluster = '', named, node = ''] = /^spiffe:\/\/([^/]+)\/([^/]+)\/([^/]+)$/.exec(uri) ?? []
-  const role = nodeRoles.find((one) => one === named)
+  const role = certificateRoles.find((one) => one === named)
   if (second !== undefined || role === undefined || !isClusterName(cluster) || !isNodeId(node)) return undefined
   const issuedMs = Number(uriValue(certificate, 'issued'))
   return { cluster, role, node, ...validityOf(certificate), ...(Number.isSafeInteger(issuedMs) && { issuedMs }) }

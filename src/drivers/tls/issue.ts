@@ -13,7 +13,7 @@ import { withoutBrackets } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
-import type { NodeRole } from '../../model/access/security.ts'
+import type { CertificateRole } from '../../model/access/security.ts'
 import { identityUri, isClusterName, uriPrefixes, urisOf, uriValue, type Validity, validityOf } from './identity.ts'
 
 /** PEM texts. */
@@ -23,7 +23,7 @@ export interface CertificateAndKey {
 }
 
 export interface CertificateRequest extends Partial<Validity> {
-  readonly role: NodeRole
+  readonly role: CertificateRole
   readonly node: string
   /** The DNS names and IP addresses at which others reach the node. */
   readonly hosts: readonly string[]

@@ -10,7 +10,7 @@ import { createSecureContext } from 'node:tls'
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import type { NodeIdentity, NodeRole } from '../../model/access/security.ts'
+import { type NodeIdentity, type NodeRole, nodeRoleOf } from '../../model/access/security.ts'
 import { hostsOf, identityOf, identityUri, namesHost, urisOf, validityOf, validityProblem } from './identity.ts'
 import { type Pem, parseCertificates, parsePrivateKey, readPem, refused } from './pem.ts'
 import { handshakeProblem } from './trial-handshake.ts'
@@ -27,6 +27,8 @@ export interface MaterialSources {
 export interface ExpectedNode {
   readonly role: NodeRole
   readonly node: string
+  /** A witness may have a certificate with the role `witness` too. */
+  readonly isWitness?: boolean
   /** If given, the certificate must name each of these hosts, and in any case at least one host. */
   readonly hosts?: readonly string[]
 }
@@ -69,7 +71,8 @@ function checkIdentity(cert: Pem, leaf: X509Certificate, expected: MaterialCheck
     const wanted = expected ? identityUri('CLUSTER', expected.role, expected.node) : 'spiffe://CLUSTER/ROLE/NODE'
     throw refused(cert, `${found}: it needs exactly one of the form ${wanted}`)
   }
-  if (expected !== undefined && (identity.role !== expected.role || identity.node !== expected.node)) {
+  const role = expected?.isWitness === true ? nodeRoleOf(identity.role) : identity.role
+  if (expected !== undefined && (role !== expected.role || identity.node !== expected.node)) {
     const names = `is for ${identity.role} node ${identity.node}, but this is ${expected.role} node ${expected.node}`
     throw refused(cert, `${names}: give this node its own certificate`)
   }

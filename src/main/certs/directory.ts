@@ -165,7 +165,7 @@ export async function readAuthority(directory: string): Promise<CertificateAndKe
 /** Issues a certificate with the CA in `directory`, and writes it and its key. Throws ALREADY_EXISTS, USAGE or IO. */
 export async function issueNodeFiles(
   directory: string,
-  request: CertificateRequest,
+  request: CertificateRequest & { readonly role: NodeRole },
   { out = directory, replace = false }: IssueOptions = {},
 ): Promise<NodeFiles> {
   const issued = await issueCertificate(await readAuthority(directory), request)

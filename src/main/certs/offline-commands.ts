@@ -15,7 +15,7 @@ import { parseCertificates, readPem } from '../../drivers/tls/pem.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
-import type { NodeRole } from '../../model/access/security.ts'
+import type { CertificateRole, NodeRole } from '../../model/access/security.ts'
 import { authorityFiles, initCertificates, issueNodeFiles, type NodeFiles, rotateAuthority } from './directory.ts'
 import { inheritIssued, lastIssued, rememberIssued } from './issued.ts'
 
@@ -44,7 +44,7 @@ interface Description {
   readonly file: string
   readonly kind: 'ca' | 'node' | 'other'
   readonly cluster: string | null
-  readonly role: NodeRole | null
+  readonly role: CertificateRole | null
   readonly node: string | null
   readonly hosts: readonly string[]
   readonly subject: string

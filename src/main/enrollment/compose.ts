@@ -8,6 +8,7 @@ import { createGrpcClient } from '../../drivers/grpc/client.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import { createNodeEntropy } from '../../drivers/system/entropy.ts'
+import { machineId } from '../../drivers/system/machine-id.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { identityOf } from '../../drivers/tls/identity.ts'
 import type { EnrollmentEnv, EnrollmentNetwork } from '../../server/enrollment/ports.ts'
@@ -36,5 +37,6 @@ export function enrollmentEnv(dir: string): EnrollmentEnv {
     pki: nodePki,
     network,
     directory: securityDirectory(dir),
+    boot: machineId(),
   }
 }

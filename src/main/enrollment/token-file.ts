@@ -10,7 +10,7 @@ function readFile(path: string): string {
   try {
     return readSmallFile(path)
   } catch (error) {
-    if (/HF1\.[0-9a-f]{64}/.test(path)) {
+    if (/HF1W?\.[0-9a-f]{64}/.test(path)) {
       throw new StoreError('USAGE', 'the token file does not exist: give the path of a file, not the token itself')
     }
     const { code, message } = error as NodeJS.ErrnoException

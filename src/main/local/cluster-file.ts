@@ -50,8 +50,17 @@ export interface ClusterFile {
   readonly public?: ClusterPublic | undefined
   /** Present while the replicator runs, which it does while there is a replication rule or a webhook. */
   readonly replicator?: { readonly pid: number } | undefined
+  /** Present on a witness machine. `meta` then lists the servers' meta nodes. */
+  readonly witness?: ClusterWitness | undefined
   /** Present if the cluster is secure. */
   readonly security?: ClusterSecurity | undefined
+}
+
+/** The meta node of a witness machine, at the address for local calls. */
+export interface ClusterWitness extends ClusterNode {
+  /** `id` is empty for a spare. `lost`: its directory is missing or damaged. */
+  readonly state: 'spare' | 'joining' | 'member' | 'lost'
+  readonly notes: readonly string[]
 }
 
 /** Where clients reach the cluster. */
@@ -102,6 +111,12 @@ function isStorage(value: unknown): value is ClusterStorage {
   if (!isNode(value)) return false
   const { zone, disks } = value as unknown as Record<string, unknown>
   return typeof zone === 'string' && Array.isArray(disks) && disks.every((disk) => typeof disk === 'string')
+}
+
+function isWitness(value: unknown): value is ClusterWitness {
+  if (!isNode(value)) return false
+  const { state, notes } = value as unknown as Record<string, unknown>
+  return typeof state === 'string' && Array.isArray(notes) && notes.every((note) => typeof note === 'string')
 }
 
 function isSecurity(value: unknown): value is ClusterSecurity {
@@ -160,6 +175,7 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
       ...(single === true && { single: true as const }),
       ...(isS3(s3) && { s3 }),
       ...(isPublic(fields['public']) && { public: fields['public'] }),
+      ...(isWitness(fields['witness']) && { witness: fields['witness'] }),
       ...(security && { security }),
     }
     return { clusterId, ...(typeof pid === 'number' ? { pid } : {}), meta, storage, ...optional }

@@ -95,7 +95,8 @@ async function watchCertificate(
   changed: () => void,
 ): Promise<ReloadingMaterial> {
   const hosts = [...new Set(addresses.map((address) => splitAddress(address).host))]
-  const expected = { role: kind === 'storage' ? 'storage' : 'meta', node: id, hosts: [] as string[] } as const
+  const role = kind === 'storage' ? 'storage' : 'meta'
+  const expected = { role, node: id, isWitness: kind === 'witness', hosts: [] as string[] } as const
   const keepNamed = (): void => {
     const leaf = new X509Certificate(material.current().own?.chain ?? '')
     expected.hosts.splice(0, hosts.length, ...hosts.filter((host) => namesHost(leaf, host)))

@@ -12,7 +12,7 @@ const secretLengthMin = 4
 const url = /\b[a-z][a-z\d+]{1,15}:\/\/[^\s"<>\\]+/gi
 const patterns = [
   /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*/g,
-  /\bHF1\.[\da-f.]+/g,
+  /\bHF1W?\.[\da-f.]+/g,
   /\b[\da-f]{64,}\b/gi,
   /\beyJ[\w-]+\.[\w.-]+/g,
   /[\w.+%-]{1,64}@[a-z\d-]+\.[a-z\d.-]+/gi,

@@ -60,21 +60,20 @@ function nodeFlags({ settings, addresses }: Layout, role: NodeRole, id: string, 
 export function metaArguments(
   layout: Layout,
   id: string,
-  { name, zone, members }: Pick<Assignment, 'name' | 'members'> & { readonly zone?: string },
+  { name, role, zone, members }: Pick<Assignment, 'name' | 'members'> & Partial<Pick<Assignment, 'role' | 'zone'>>,
 ): string[] {
   const { dir } = layout.settings
   const { host, port } = layout.addresses
   const own = { id, address: addressOf(host, port) }
   // A member that this one replaces may still be listed at the same address.
   const peers = [...members.filter((peer) => peer.id !== id && peer.address !== own.address), own]
-  return words('meta', {
+  return words(role === 'witness' ? 'witness' : 'meta', {
     ...nodeFlags(layout, 'meta', id, port),
     machine: name,
     zone,
     data: metaDirectory(dir),
     peers: peers.map((peer) => `${peer.id}=${peer.address}`).join(','),
-    'master-key-file': securityFiles(dir).masterKey,
-    'store-master-key': 'on',
+    ...(role !== 'witness' && { 'master-key-file': securityFiles(dir).masterKey, 'store-master-key': 'on' }),
   })
 }
 

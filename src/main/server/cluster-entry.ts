@@ -2,10 +2,12 @@
 
 import { addressOf } from '../../model/address.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
-import type { ClusterFile } from '../local/cluster-file.ts'
+import { witnessNotes } from '../../server/member/witness.ts'
+import type { ClusterFile, ClusterWitness } from '../local/cluster-file.ts'
 import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import type { Child } from '../supervisor/supervisor.ts'
+import { localHost } from './addresses.ts'
 import { consoleUrl, type Layout, s3Endpoint, storagePort } from './child-arguments.ts'
 import { publicEntry } from './endpoint/published.ts'
 
@@ -13,8 +15,20 @@ export interface MachineState {
   /** The disks of each storage node. */
   readonly disks: ReadonlyMap<string, readonly string[]>
   readonly children: readonly Child[]
+  readonly isMemberLost?: boolean
   readonly isReady: boolean
   readonly hasStopped: boolean
+}
+
+function witnessEntry({ addresses }: Layout, assignment: Assignment, state: MachineState): ClusterWitness {
+  const { member, spareReason } = assignment
+  return {
+    id: member?.id ?? '',
+    address: addressOf(localHost(addresses.nodeListen), addresses.port),
+    pid: state.children.find(({ kind }) => kind === 'meta')?.pid ?? 0,
+    state: state.isMemberLost ? 'lost' : (member?.state ?? (spareReason === undefined ? 'joining' : 'spare')),
+    notes: witnessNotes(assignment),
+  }
 }
 
 export function clusterFileOf(layout: Layout, assignment: Assignment, state: MachineState): ClusterFile {
@@ -42,6 +56,7 @@ export function clusterFileOf(layout: Layout, assignment: Assignment, state: Mac
     }),
     ...(gatewayId !== undefined && { public: publicEntry(layout, assignment) }),
     ...(replicator !== 0 && { replicator: { pid: replicator } }),
+    ...(assignment.role === 'witness' && { witness: witnessEntry(layout, assignment, state) }),
     security: securityEntry(dir),
   }
 }

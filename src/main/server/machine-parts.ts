@@ -240,7 +240,14 @@ function reportsOf(start: MachineStart, machineDisks: MachineDisks, storeOf: () 
   const contentOf = (phase: Parameters<Reports['publish']>[0]): ClusterFile => {
     const { children } = supervisor
     const hasStopped = phase.isStopping && children.length === 0
-    return clusterFileOf(layout, runningAssignment(start), { disks, children, isReady: phase.isReady, hasStopped })
+    const state = {
+      disks,
+      children,
+      isReady: phase.isReady,
+      hasStopped,
+      isMemberLost: start.member.lostId !== undefined,
+    }
+    return clusterFileOf(layout, runningAssignment(start), state)
   }
   let lastWritten = ''
   return {
@@ -305,7 +312,8 @@ export function composeMachine(start: MachineStart): Machine {
       ...(start.hasServices && { services: servicesOf(start, (opened) => void (store = opened)) }),
       reports: reportsOf(start, disks, () => store),
       onAlerts: (json) => start.alerter.configure(json),
-      address: start.hasServices ? composeAddress(start, endpoint) : undefined,
+      address:
+        start.hasServices && enrollment.assignment.role !== 'witness' ? composeAddress(start, endpoint) : undefined,
       endpointReport: () => endpoint.report(),
       actions: {
         ...endpoint.actions,

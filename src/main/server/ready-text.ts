@@ -7,11 +7,18 @@ import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import { flagsOf, sharedOptionsOf } from '../../server/start/client-options.ts'
 import type { ProcessCounts } from '../../server/start/process-counts.ts'
-import { type ClusterFile, clusterFilePath } from '../local/cluster-file.ts'
+import { type ClusterFile, clusterFilePath, type ClusterWitness } from '../local/cluster-file.ts'
 import { typedCommand } from '../process/typed-command.ts'
 import type { Layout } from './child-arguments.ts'
 
 export const readyWords = 'holdfast is ready'
+
+const witnessStates: Readonly<Record<ClusterWitness['state'], string>> = {
+  member: 'is a meta member',
+  joining: 'does not vote yet',
+  spare: 'waits as a spare',
+  lost: 'does not vote until it is replaced',
+}
 
 export interface ReadyFacts {
   readonly cluster: ClusterFile
@@ -59,6 +66,8 @@ export function readyText(layout: Layout, facts: ReadyFacts): string {
   const { cluster, replicas = copiesDefault } = facts
   const { dir, disks } = layout.settings
   const { s3, security } = cluster
+  if (cluster.witness !== undefined)
+    return `${readyWords}: witness ${cluster.machine} ${witnessStates[cluster.witness.state]}, data in ${dir}`
   const head = `${readyWords}: machine ${cluster.machine} with ${plural(disks.length, 'disk')}, data in ${dir}`
   if (s3 === undefined) return [head, ...processLines(layout, facts)].join('\n')
   const hasKeys = s3.accessKeyId !== ''

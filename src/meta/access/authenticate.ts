@@ -11,7 +11,7 @@ import type { Policy } from '../../core/auth/policy.ts'
 import { type Context, contextOf, nativeTransport } from '../../core/auth/request.ts'
 import { isLoopbackIp, peerIpOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Credentials, NodeIdentity, NodeRole } from '../../model/access/security.ts'
+import { type CertificateRole, type Credentials, type NodeIdentity, nodeRoleOf } from '../../model/access/security.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
 import { expired, identify, type KnownSubject, subjectOf } from '../identity/identify.ts'
@@ -21,10 +21,11 @@ import { Rights, type SharedRights } from './rights.ts'
 
 const cachedMs = 1_000
 
-const nodePolicies: Readonly<Record<NodeRole, () => Policy[]>> = {
+const nodePolicies: Readonly<Record<CertificateRole, () => Policy[]>> = {
   meta: () => [builtInPolicy('admin')],
   gateway: () => [builtInPolicy('readwrite'), builtInPolicy('monitor'), runJobsPolicy()],
   storage: () => [],
+  witness: () => [],
 }
 
 export interface Identified {
@@ -113,8 +114,9 @@ export class Authenticator {
   /** The handshake has checked the certificate, but a connection can outlive it. */
   #refusalOf(identity: NodeIdentity, nowMs: number): StoreError | undefined {
     const { points } = this.#parts.machine
-    const { role, node, notBeforeMs, notAfterMs: expiresMs } = identity
-    const what = `the certificate of ${role} node ${node}`
+    const { node, notBeforeMs, notAfterMs: expiresMs } = identity
+    const role = nodeRoleOf(identity.role)
+    const what = `the certificate of ${identity.role} node ${node}`
     const advice = `issue a new one with "holdfast cert issue ${role} ${node} --force". With holdfast server, follow the output of that machine instead`
     if (nowMs >= expiresMs) return expired(what, expiresMs, nowMs, advice)
     const revokedMs = points.revokedMs(role, node)

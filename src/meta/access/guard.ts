@@ -180,8 +180,9 @@ export class ConnectionGuard {
     call: GuardedCall<Request, Reply>,
     { principal, rights }: Identified,
   ): { readonly error: StoreError; readonly need?: Need } | undefined {
-    if (principal.kind === 'node' && principal.role === 'storage') {
-      return { error: new StoreError('PERMISSION_DENIED', 'the certificate of a storage node allows no client call') }
+    if (principal.kind === 'node' && (principal.role === 'storage' || principal.role === 'witness')) {
+      const message = `the certificate of a ${principal.role} node allows no client call`
+      return { error: new StoreError('PERMISSION_DENIED', message) }
     }
     const need = needsOf(call, this.#guard.deps.clock.wallMs(), rights).find((one) => !rights.allows(one))
     if (need !== undefined) return { error: denial(principal, need), need }

@@ -5,7 +5,7 @@ import type { RoleLogin } from '../../core/meta/schema/access-records.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Owner } from '../../model/objects/attributes.ts'
-import type { NodeRole } from '../../model/access/security.ts'
+import type { CertificateRole } from '../../model/access/security.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Session } from '../identity/session-token.ts'
 
@@ -34,7 +34,7 @@ export interface UserPrincipal extends Authenticated {
 
 export interface NodePrincipal extends Authenticated {
   readonly kind: 'node'
-  readonly role: NodeRole
+  readonly role: CertificateRole
   readonly node: NodeId
 }
 

@@ -14,6 +14,7 @@ import { isPlainKey } from '../identity/identify.ts'
 import { revealSecret } from '../state/secrets.ts'
 import { type EnrollmentDeps, ownClockMs, requireSecured } from './deps.ts'
 import { unsealAuthority } from './sealed-key.ts'
+import { witnessStanding } from './witnesses.ts'
 import { assignedEndpoint } from '../endpoint/stored.ts'
 
 export interface MachineState {
@@ -24,8 +25,12 @@ export interface MachineState {
   readonly reply: holdfast.v1.CheckInReply.$Properties & { stateTag: string; certificatesTag: string }
 }
 
-export function membersOf({ replicator }: EnrollmentDeps): holdfast.v1.AssignedMember.$Properties[] {
-  return replicator.status().peers.map(({ id, addresses }) => ({ id, address: addresses[0] ?? '' }))
+export function membersOf(
+  { replicator }: EnrollmentDeps,
+  kind: 'full' | 'witness' = 'full',
+): holdfast.v1.AssignedMember.$Properties[] {
+  const peers = replicator.status().peers.filter(({ role }) => (role === 'witness') === (kind === 'witness'))
+  return peers.map(({ id, addresses }) => ({ id, address: addresses[0] ?? '' }))
 }
 
 /** The imported key while it is valid, and then the newest valid key of its user. */
@@ -61,7 +66,7 @@ function keepingQuorum({ replicator }: EnrollmentDeps, machine: MachineRecord): 
   return isNeeded ? { ...machine, lostMember: false } : machine
 }
 
-export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineState {
+export function stateOf(deps: EnrollmentDeps, record: MachineRecord, boot = ''): MachineState {
   const machine = keepingQuorum(deps, record)
   const { crypto, masterKey, check, ring } = requireSecured(deps)
   const next = ring.byCheck(deps.machine.points.access().ring?.next[0]?.check ?? '')
@@ -84,7 +89,9 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
     memberId: member?.id ?? '',
     memberState: member?.state ?? '',
     members: membersOf(deps),
+    witnesses: membersOf(deps, 'witness'),
     clusterIncarnation: deps.replicator.clusterIncarnation(),
+    ...(role === 'witness' && witnessStanding(deps.machine.points, machine, boot)),
     ...assignedEndpoint(deps, machine),
     ...(deps.machine.points.defaults().virtualHost && { virtualHost: true }),
   }
@@ -101,15 +108,16 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
     keys,
     alerts,
     ...(addressPlan && { addressPlan }),
-    ...(member && {
-      member: {
-        masterKey,
-        ...(next && { nextMasterKey: next.masterKey }),
-        ca: cert,
-        sealedCaKey: sealedKey,
-        certificateMs,
-      },
-    }),
+    ...(member &&
+      role !== 'witness' && {
+        member: {
+          masterKey,
+          ...(next && { nextMasterKey: next.masterKey }),
+          ca: cert,
+          sealedCaKey: sealedKey,
+          certificateMs,
+        },
+      }),
   }
   return { machine, authority, nodes, reply }
 }
@@ -117,7 +125,7 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
 /** Call only after the entry that set `issuedMs`. */
 export function issueCertificates(
   deps: EnrollmentDeps,
-  { machine: { publicKey, issuedMs }, authority, nodes }: MachineState,
+  { machine: { publicKey, issuedMs, role: machineRole }, authority, nodes }: MachineState,
 ): Promise<holdfast.v1.NodeCertificate.$Properties[]> {
   const secured = requireSecured(deps)
   const issuer = unsealAuthority(secured.ring.all(), authority)
@@ -134,7 +142,8 @@ export function issueCertificates(
       const wasRevoked =
         (revokedMsOf(deps.machine.points.records, { role, id: node }) ?? -Infinity) > notBeforeMs - 1000
       const validity = { notBeforeMs, notAfterMs, ...(wasRevoked && { issuedMs }) }
-      return { role, node, pem: await secured.driver.issue(issuer, { role, node, hosts, publicKey, ...validity }) }
+      const subject = { role: machineRole === 'witness' ? machineRole : role, node, hosts, publicKey }
+      return { role, node, pem: await secured.driver.issue(issuer, { ...subject, ...validity }) }
     }),
   )
 }

@@ -11,6 +11,7 @@ import {
   type ActionOutput,
   type MachineAction,
   requestLimits,
+  witnessActions,
 } from '../../model/enrollment/machine-actions.ts'
 import { type ErrorCode, isErrorCode, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -33,6 +34,7 @@ export interface RequestDeps {
   readonly env: Pick<Env, 'clock' | 'entropy'>
   /** Throws unless this node leads. */
   readonly machineNames: () => readonly string[]
+  readonly isWitness?: (machine: string) => boolean
   /** Lets the waiting check-ins look for requests. */
   readonly wake: () => void
 }
@@ -57,11 +59,13 @@ export class MachineRequests {
     input: ActionInput<Action>,
     timeoutMs: number = timeoutDefaultMs,
   ): Promise<ActionOutput<Action>> {
-    const { env, machineNames, wake } = this.#deps
+    const { env, machineNames, isWitness, wake } = this.#deps
     if (!machineNames().includes(machine)) {
       const advice = '"holdfast machine ls" lists the machines'
       throw new StoreError('NOT_FOUND', `no machine ${quote(machine)} runs "holdfast server": ${advice}`)
     }
+    if (isWitness?.(machine) === true && !witnessActions.includes(action))
+      throw new StoreError('CONDITION_FAILED', `machine ${machine} is a witness, which only votes: name a server`)
     const message = { id: toHex(env.entropy.bytes(16)), action, input: JSON.stringify(input) }
     if (message.input.length > requestLimits.charactersMax)
       throw new StoreError('INVALID_ARGUMENT', `the request to machine ${machine} is too long`)

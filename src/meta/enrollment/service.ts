@@ -33,6 +33,7 @@ import { MachineRequests } from './requests.ts'
 import { checkNotSuperseded, restoreStatusOf, serversOf } from './restore-status.ts'
 import { unsealAuthority } from './sealed-key.ts'
 import { MachineSessions, pollMs } from './sessions.ts'
+import { WitnessReports } from './witnesses.ts'
 import { EndpointReports } from '../endpoint/reports.ts'
 
 type Reply = holdfast.v1.CheckInReply.$Properties
@@ -49,6 +50,7 @@ export class EnrollmentService {
   readonly requests: MachineRequests
   readonly endpointReports: EndpointReports
   readonly releases: ReleaseReports
+  readonly witnesses: WitnessReports
   readonly #deps: EnrollmentDeps
   readonly #admission: Admission
   #requests = 0
@@ -59,6 +61,7 @@ export class EnrollmentService {
     this.#deps = deps
     this.sessions = new MachineSessions(deps.env.clock, () => deps.machine.points.machines())
     this.endpointReports = new EndpointReports(deps)
+    this.witnesses = new WitnessReports(deps.machine.points)
     this.#admission = new Admission(deps, this.sessions)
     this.requests = new MachineRequests({
       env: deps.env,
@@ -66,6 +69,7 @@ export class EnrollmentService {
         this.#requireLeader()
         return deps.machine.points.machines().map(({ name }) => name)
       },
+      isWitness: (name) => deps.machine.points.machines().some((one) => one.name === name && one.role === 'witness'),
       wake: () => this.sessions.changed(),
     })
     const names = (): string[] => deps.machine.points.machines().map(({ name }) => name)
@@ -158,6 +162,7 @@ export class EnrollmentService {
         checkIn.request.tasks,
       )
       if (machine.role === 'server') this.endpointReports.heardOfAddress(name, checkIn.request.addressReport)
+      if (machine.role === 'witness') this.witnesses.heard(name, checkIn.request.boot)
       return await this.#answerWithRequests(checkIn, machine)
     } catch (cause) {
       const error = asStoreError(cause, 'answer a machine')
@@ -210,11 +215,11 @@ export class EnrollmentService {
     return machine
   }
 
-  #state({ request: { publicKey } }: CheckIn): MachineState {
+  #state({ request: { publicKey, boot } }: CheckIn): MachineState {
     this.#requireLeader()
     const { points } = this.#deps.machine
     const known = machineWithKey(points.machines(), publicKey)
-    return stateOf(this.#deps, known?.isRevoked === false ? known : admittedMachine(points.records, publicKey))
+    return stateOf(this.#deps, known?.isRevoked === false ? known : admittedMachine(points.records, publicKey), boot)
   }
 
   async #answerWithRequests(checkIn: CheckIn, machine: MachineRecord): Promise<Reply> {

@@ -7,6 +7,7 @@
  * newcomer may lead and request votes, but its replies are ignored: the requests were meant for its predecessor.
  */
 
+import type { Message } from '../../core/raft/messages.ts'
 import { StoreError } from '../../model/errors.ts'
 import { isHexId, type NodeId } from '../../model/ids.ts'
 
@@ -66,4 +67,17 @@ export function classifySender(
   if (expected === undefined) return 'stranger'
   if (head.configIndex > configIndex) return 'newcomer'
   return refuse('the sender has another incarnation than the member of that name: its directory was replaced')
+}
+
+const witnessKinds: readonly Message['kind'][] = ['voteReply', 'appendReply', 'heartbeatReply']
+
+/** A witness only replies. It has no state, and so neither a history mark nor a digest. */
+export function witnessRefusal(
+  frame: { readonly from: string; readonly mark?: object | null; readonly digestIndex: number },
+  messages: readonly Message[],
+): StoreError | undefined {
+  const request = messages.find(({ kind }) => !witnessKinds.includes(kind))
+  if (request === undefined && !frame.mark && frame.digestIndex === 0) return undefined
+  const what = request === undefined ? 'a report of a state' : `the Raft message ${request.kind}`
+  return new StoreError('PERMISSION_DENIED', `the certificate of witness node ${frame.from} does not allow ${what}`)
 }

@@ -14,7 +14,7 @@ import type { Env } from '../../ports/env.ts'
 import type { Hasher } from '../../ports/compute/hasher.ts'
 import type { Duplex } from '../../ports/net.ts'
 import { decodeMessage, encodeMessage, type SnapshotOffer } from '../../core/raft/messages.ts'
-import { raftMethods } from '../../wire/methods.ts'
+import { raftMethods, toWitness } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { IdleGuard, idleMs } from './idle-guard.ts'
 import { incarnationOnWire, type LinkIdentity, classifySender } from './link-identity.ts'
@@ -38,6 +38,8 @@ interface SnapshotSender extends LinkIdentity {
   readonly configIndex: number
   /** True while the receiver reports an install. Its store may compact for minutes before it takes the next piece. */
   readonly isReceiverWorking?: () => boolean
+  /** The snapshot has no data, so the receiver may be a witness. */
+  readonly isEmpty?: boolean
 }
 
 /** Resolves when the receiver has durably installed the snapshot. Always closes the `pieces` iterator. */
@@ -49,7 +51,7 @@ export async function sendSnapshot(
   pieces: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<void> {
-  const stream: OutStream = env.net.open(address, raftMethods.snapshot)
+  const stream: OutStream = env.net.open(address, self.isEmpty ? toWitness(raftMethods.snapshot) : raftMethods.snapshot)
   const state = outcomeOf(env, stream, signal, self.isReceiverWorking)
   const { node: from, incarnation, clusterId, configIndex } = self
   const head = {

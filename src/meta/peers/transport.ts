@@ -16,9 +16,15 @@ import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Duplex } from '../../ports/net.ts'
 import { decodeMessage, type Message, MessageEncoder } from '../../core/raft/messages.ts'
-import { raftMethods } from '../../wire/methods.ts'
+import { raftMethods, toWitness } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { incarnationOnWire, type LinkIdentity, type SenderKind, classifySender } from './link-identity.ts'
+import {
+  incarnationOnWire,
+  type LinkIdentity,
+  type SenderKind,
+  classifySender,
+  witnessRefusal,
+} from './link-identity.ts'
 import type { PeerHistories } from './peer-histories.ts'
 import { PeerTable, type PeerInfo } from './peer-table.ts'
 import { isTimedReply, isTimedRequest } from './timeout-pace.ts'
@@ -47,6 +53,8 @@ export interface TransportHandlers {
   readonly histories?: PeerHistories | undefined
   /** Incarnation of a member; undefined for a non-member. */
   incarnationOf(id: NodeId): string | undefined
+  /** True if the configuration has the member as a witness, which is sent no metadata. */
+  isWitness(id: NodeId): boolean
   /** Addresses of a member, to be tried in turn. */
   addressesOf(id: NodeId): readonly string[]
   /** Index of the newest configuration here. */
@@ -345,7 +353,8 @@ export class Transport {
       link.queueBytes = 0
       return undefined
     }
-    const stream = this.#env.net.open(address, raftMethods.messages)
+    const isWitness = this.#handlers.isWitness(link.id)
+    const stream = this.#env.net.open(address, isWitness ? toWitness(raftMethods.messages) : raftMethods.messages)
     link.blocked = false
     link.begun = false
     link.openedMs = this.#env.clock.monotonicMs()
@@ -360,7 +369,7 @@ export class Transport {
       link.refusalLogged = false
       this.#peers.worked(link.id, address)
       this.#peers.heardVersion(link.id, welcome.versionMax || 1)
-      this.#handlers.histories?.heard(link.id, welcome.mark, { isOutgrown: welcome.outgrown })
+      if (!isWitness) this.#handlers.histories?.heard(link.id, welcome.mark, { isOutgrown: welcome.outgrown })
       if (link.queue.length > 0) this.#flushLink(link)
     })
     stream.onDrain(() => {
@@ -397,8 +406,8 @@ export class Transport {
     if (lost) this.#handlers.onLost(link.id)
   }
 
-  /** Serves one incoming stream. */
-  accept(stream: InStream): void {
+  /** Serves one incoming stream. `isFromWitness`: the sender has the certificate of a witness. */
+  accept(stream: InStream, isFromWitness = false): void {
     if (this.#stopped) {
       stream.destroy(new StoreError('SHUTTING_DOWN', `meta node ${this.#self.node} is stopping`))
       return
@@ -411,7 +420,7 @@ export class Transport {
     const { histories } = this.#handlers
     stream.onMessage((frame) => {
       if (refused) return
-      const read = this.#read(frame)
+      const read = this.#read(frame, isFromWitness)
       if (read instanceof StoreError) {
         this.#env.metrics.count('holdfast_raft_frames_refused_total')
         refused = true
@@ -469,7 +478,10 @@ export class Transport {
     if (index > 0 && !differs) this.#handlers.onCheckpoint(frame.from, { index, digest })
   }
 
-  #read(frame: holdfast.v1.RaftFrame): { messages: Message[]; standing: SenderKind } | StoreError {
+  #read(
+    frame: holdfast.v1.RaftFrame,
+    isFromWitness: boolean,
+  ): { messages: Message[]; standing: SenderKind } | StoreError {
     const { incarnationOf, configIndex } = this.#handlers
     const standing = classifySender(this.#self, frame, incarnationOf(frame.from), configIndex())
     if (standing instanceof StoreError) return standing
@@ -481,7 +493,8 @@ export class Transport {
     }
     try {
       const messages = frame.messages.map((encoded) => decodeMessage(encoded, frame.from, frame.to))
-      return { messages: messages.filter((message) => isAllowed(message, standing)), standing }
+      const refusal = isFromWitness ? witnessRefusal(frame, messages) : undefined
+      return refusal ?? { messages: messages.filter((message) => isAllowed(message, standing)), standing }
     } catch (error) {
       if (!(error instanceof SchemaError)) return asStoreError(error, 'read a raft frame')
       return new StoreError('INVALID_ARGUMENT', `read a raft frame from ${frame.from}: ${error.message}`)

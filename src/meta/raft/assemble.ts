@@ -156,6 +156,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     location: { machine: reportMachine(config), zone: config.zone, filesystem: config.filesystem },
     histories,
     incarnationOf: (id) => memberOf(id)?.incarnation,
+    isWitness: (id) => isWitness(memberOf(id)?.role ?? 'voter'),
     addressesOf,
     configIndex: () => core.config.index,
     version: host.version,

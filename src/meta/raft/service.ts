@@ -1,7 +1,7 @@
 /** The Raft service between meta nodes: hello, form, messages and snapshots. Not for clients. */
 
 import { isAddress } from '../../model/address.ts'
-import type { StoreError } from '../../model/errors.ts'
+import { StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'
 import type { CallContext, NetServer } from '../../ports/net.ts'
@@ -31,6 +31,9 @@ export interface ServiceHost {
 
 export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSecurity): void {
   server.unary(raftMethods.hello, async (request, context) => {
+    if (isFromWitness(context) && (request.admits || request.security)) {
+      throw new StoreError('PERMISSION_DENIED', 'the certificate of a witness does not allow the Hello of a leader')
+    }
     takeFound(host.running(), request, context)
     const security = report?.(request, context)
     const reply = { ...answerHello(host, request), ...(security && { security }) }
@@ -38,10 +41,10 @@ export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSe
     return { ...reply, admission: await reportAdmission(host.env, reply.node ?? '', request.addresses) }
   })
   server.unary(raftMethods.form, (request) => host.formation.onForm(request))
-  server.stream(raftMethods.messages, (stream) => {
+  server.stream(raftMethods.messages, (stream, context) => {
     const running = host.running()
     if (running === undefined) stream.destroy(host.notRunning())
-    else running.transport.accept(stream)
+    else running.transport.accept(stream, isFromWitness(context))
   })
   server.stream(raftMethods.snapshot, (stream) => {
     const running = host.running()
@@ -58,6 +61,10 @@ export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSe
     }
     receiveSnapshot(host.env, receiver, stream, host.signal)
   })
+}
+
+function isFromWitness({ tls }: CallContext): boolean {
+  return tls?.node?.role === 'witness'
 }
 
 /** The node's own supervisor says where a member is now (server/enrollment/member-search.ts). */

@@ -9,6 +9,7 @@
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'
+import { isWitness } from '../../core/raft/membership/membership.ts'
 import type { SnapshotOffer } from '../../core/raft/messages.ts'
 import type { Raft } from '../../core/raft/raft.ts'
 import type { SnapshotMark } from '../../core/raft/types.ts'
@@ -138,7 +139,8 @@ export class Snapshots {
       if (core.view.term === term) this.#host.use((raft) => raft.snapshotSent(to, false, 0))
       return
     }
-    const image = await this.#imageFor(to)
+    const isEmpty = core.config.config.members.some(({ id, role }) => id === to && isWitness(role))
+    const image = await this.#imageFor(isEmpty)
     const { index, pieces } = image
     const sent: Sent = { reached: index, inFlight: true, bytes: 0, movedMs: 0 }
     this.#sent.set(to, sent)
@@ -161,7 +163,7 @@ export class Snapshots {
       const head = { ...self, configIndex: core.config.index, isReceiverWorking: () => this.#host.isInstalling(to) }
       await sendSnapshot(
         env,
-        head,
+        { ...head, isEmpty },
         this.#host.addressOf(to),
         offer,
         counted(pieces, ({ length }) => (sent.bytes += length)),
@@ -190,14 +192,12 @@ export class Snapshots {
   }
 
   /** The current state; for a witness, only its index and term. */
-  async #imageFor(to: NodeId): Promise<StateImage> {
+  async #imageFor(isForWitness: boolean): Promise<StateImage> {
     const { core, machine } = this.#host
-    const member = core.config.config.members.find((item) => item.id === to)
     let image: StateImage | undefined
     await this.#host.onMachine(async () => {
       const index = machine.appliedIndex()
-      const witness = member?.role === 'witness' || member?.role === 'leaving-witness'
-      if (witness) image = { index, term: core.log.term(index) ?? 0, pieces: noPieces() }
+      if (isForWitness) image = { index, term: core.log.term(index) ?? 0, pieces: noPieces() }
       else image = await machine.snapshot()
     })
     if (image === undefined) throw new StoreError('INTERNAL', 'take a snapshot: the state machine produced no snapshot')

@@ -1,5 +1,6 @@
 /** The types that all handlers of the Meta service share: their signatures and their dependencies. */
 
+import type { HealthFinding } from '../../model/health-codes.ts'
 import type { Env } from '../../ports/env.ts'
 import type { UsageMeter } from '../../telemetry/usage-meter.ts'
 import type { metaCalls } from '../../wire/methods.ts'
@@ -62,6 +63,7 @@ export interface HandlerDeps {
   /** Absent where the handlers run without a node. */
   readonly alerts?: AlertStatus
   /** Absent where the handlers run without a node. */
+  readonly witnesses?: { notices(): HealthFinding[] }
   readonly endpointReports?: EndpointSources['endpointReports']
   /** Absent where the handlers run without a node. */
   readonly handover?: Pick<Handover, 'searches' | 'notices'>

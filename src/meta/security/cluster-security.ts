@@ -40,6 +40,8 @@ export interface SecurityParts {
   readonly control: Pick<Control, 'current'>
   anonymous(): readonly AnonymousCaller[]
   clientCertificates(nowMs: number): readonly ClientCertificate[]
+  /** On the leader: a member has answered the poll. */
+  answered?(id: NodeId, roundTripMs: number): void
   /** The node cannot follow the recorded mode and must stop. */
   fatal(reason: Error): void
 }
@@ -256,11 +258,13 @@ export class ClusterSecurity {
   /** Empty if the member does not answer. */
   async #ask(id: NodeId, request: holdfast.v1.HelloRequest.$Properties): Promise<[NodeId, MetaReport][]> {
     const { net, clock } = this.#env
+    const askedMs = clock.monotonicMs()
     const call = net.call(this.#parts.replicator.addressOf(id), raftMethods.hello, request, {
       timeoutMs: helloTimeoutMs,
     })
     const reply = await call.catch(() => undefined)
     if (reply?.node !== id) return []
+    this.#parts.answered?.(id, clock.monotonicMs() - askedMs)
     // A node of an older release sends no report, and has no other mode than `off`.
     if (!reply.security)
       return [[id, { mode: 'off', configured: 'off', certificateExpiresMs: 0, anonymous: [], aheadMs: 0 }]]

@@ -9,7 +9,7 @@ import { peerIpOf } from '../../model/address.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
-import type { NodeIdentity, NodeRole } from '../../model/access/security.ts'
+import { type NodeIdentity, type NodeRole, nodeRoleOf } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
 import type { CallContext, Duplex, NetServer } from '../../ports/net.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
@@ -23,10 +23,13 @@ const logEveryMs = 10_000
 const loggedMax = 64
 
 const raftPaths: ReadonlySet<string> = new Set(Object.values(raftMethods).map(({ path }) => path))
+/** The handlers of these two restrict a witness further (raft/service.ts). */
+const witnessPaths: ReadonlySet<string> = new Set([raftMethods.hello.path, raftMethods.messages.path])
 
 interface Call {
   readonly name: string
   readonly role: NodeRole
+  readonly admitsWitness: boolean
   readonly context: CallContext
 }
 
@@ -121,7 +124,7 @@ export class NodeGuard {
     }
   }
 
-  #refusal({ name, role, context }: Call): StoreError | undefined {
+  #refusal({ name, role, admitsWitness, context }: Call): StoreError | undefined {
     const peer = context.tls?.node
     if (peer === undefined) {
       if (this.#security.mode() !== 'required' && context.credentials === undefined) return undefined
@@ -129,16 +132,17 @@ export class NodeGuard {
       return new StoreError('UNAUTHENTICATED', `the call ${name} needs the certificate of a ${role} node: ${remedy}`)
     }
     const whose = `the certificate of ${peer.role} node ${peer.node}`
-    const revokedMs = this.#revokedMs(peer.role, peer.node)
+    const nodeRole = nodeRoleOf(peer.role)
+    const revokedMs = this.#revokedMs(nodeRole, peer.node)
     if (revokedMs !== undefined && (peer.issuedMs ?? peer.notBeforeMs) <= revokedMs) {
-      const remedy = `stop the node, or give it a certificate that is valid from a later time: ${issue(peer.role, peer.node)}`
+      const remedy = `stop the node, or give it a certificate that is valid from a later time: ${issue(nodeRole, peer.node)}`
       return new StoreError('UNAUTHENTICATED', `${whose} is revoked: ${remedy}`)
     }
     if (peer.notAfterMs < this.#env.clock.wallMs()) {
-      const remedy = `correct that clock, or renew the certificate: ${issue(peer.role, peer.node)}`
+      const remedy = `correct that clock, or renew the certificate: ${issue(nodeRole, peer.node)}`
       return new StoreError('UNAUTHENTICATED', `${whose} has expired by the clock of the meta node: ${remedy}`)
     }
-    if (peer.role === role) return undefined
+    if (peer.role === role || (peer.role === 'witness' && admitsWitness)) return undefined
     return new StoreError(
       'PERMISSION_DENIED',
       `${whose} does not allow the call ${name}: use a certificate with role ${role}`,
@@ -161,7 +165,8 @@ export class NodeGuard {
 }
 
 function callOf(path: string, context: CallContext): Call {
-  return { name: path.slice(path.lastIndexOf('/') + 1), role: raftPaths.has(path) ? 'meta' : 'storage', context }
+  const name = path.slice(path.lastIndexOf('/') + 1)
+  return { name, role: raftPaths.has(path) ? 'meta' : 'storage', admitsWitness: witnessPaths.has(path), context }
 }
 
 function wrongClaim({ context }: Call, message: Claiming): StoreError | undefined {

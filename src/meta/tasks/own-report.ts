@@ -34,6 +34,8 @@ export class OwnReports {
   }
 
   start(): void {
+    // That certificate allows no call to the Meta service.
+    if (this.#parts.env.security?.identity()?.role === 'witness') return
     this.#timer = reportTasks(this.#parts.env, (tasks) => this.#send(tasks))
   }
 

@@ -15,11 +15,20 @@ export const securityVersion = 3
 export const nodeRoles = ['meta', 'storage', 'gateway'] as const
 export type NodeRole = (typeof nodeRoles)[number]
 
+/** The meta node of a witness machine has the role `witness` in its certificate. That lets it vote, and nothing else. */
+export const certificateRoles = [...nodeRoles, 'witness'] as const
+export type CertificateRole = (typeof certificateRoles)[number]
+
+/** The role under which the cluster records the node's id and its revocations. */
+export function nodeRoleOf(role: CertificateRole): NodeRole {
+  return role === 'witness' ? 'meta' : role
+}
+
 /** What a verified certificate says about a node. Its URI SAN is `spiffe://CLUSTER/ROLE/NODE`. */
 export interface NodeIdentity {
   /** The name that `cert init` gave the cluster. It is not the cluster id, which does not exist yet at that time. */
   readonly cluster: string
-  readonly role: NodeRole
+  readonly role: CertificateRole
   readonly node: NodeId
   /** The certificate's validity period, in milliseconds since 1970 UTC. */
   readonly notBeforeMs: number

@@ -55,6 +55,19 @@ export type ActionHandlers = {
   readonly [Action in MachineAction]?: (input: ActionInput<Action>) => Promise<ActionOutput<Action>>
 }
 
+/** What a witness is asked. The input of any other action may hold a secret or a name. */
+export const witnessActions: readonly MachineAction[] = [
+  'drillState',
+  'injectFault',
+  'renewFault',
+  'undoFault',
+  'releaseState',
+  'holdForRoll',
+  'restartServer',
+  'approveRelease',
+  'ping',
+]
+
 export const requestLimits = {
   /** Requests in progress on one machine. */
   perMachineMax: 8,

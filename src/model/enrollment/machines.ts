@@ -55,6 +55,11 @@ export interface MachineNode {
   readonly id: NodeId
 }
 
+interface AssignedMember {
+  readonly id: NodeId
+  readonly address: string
+}
+
 /** What the cluster wants a machine to run. */
 export interface Assignment {
   readonly clusterId: string
@@ -70,8 +75,14 @@ export interface Assignment {
   readonly gatewayId?: NodeId
   /** Absent unless the machine must run a meta node. */
   readonly member?: { readonly id: NodeId; readonly state: MemberState }
-  /** All meta members of the cluster. */
-  readonly members: readonly { readonly id: NodeId; readonly address: string }[]
+  /** The meta members that hold the metadata. Clients call only these. */
+  readonly members: readonly AssignedMember[]
+  /** The members that only vote. Absent if there is none. */
+  readonly witnesses?: readonly AssignedMember[]
+  /** Why the cluster does not use this witness. */
+  readonly spareReason?: string
+  /** A server on the host of this witness. */
+  readonly sharesHostWith?: string
   /** Absent on a storage machine, without a setting, and while the setting is suspended. */
   readonly endpoint?: EndpointSetting
   /** The server takes BUCKET.NAME under its names. */

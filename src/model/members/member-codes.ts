@@ -53,4 +53,31 @@ export const memberCodes = {
     undo: '`holdfast meta remove ID`.',
     page: 'metadata.md#membership',
   },
+  WITNESS_SHARES_HOST: {
+    meaning:
+      'A witness runs under the same kernel as a server. The loss of that host takes two of the three votes. This is a notice: it does not change the verdict.',
+    check: 'The message names both machines. Virtual machines on one host are not detected.',
+    act: 'Join a witness on a third machine. Then remove this one with `holdfast machine remove NAME`.',
+    verify: 'The notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'two-machines.md#setting-up',
+  },
+  WITNESS_SLOW: {
+    meaning:
+      'A round trip from the leader to the witness takes over 50 ms. While one server is down, each read and write waits for the witness. This is a notice: it does not change the verdict.',
+    check: 'Run `ping` from both servers to the witness.',
+    act: 'Join a witness that is nearer. Then remove this one with `holdfast machine remove NAME`.',
+    verify: 'The notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'two-machines.md#setting-up',
+  },
+  WITNESS_SPARE: {
+    meaning:
+      'A witness has joined, but does not vote. A cluster uses one witness, and only beside exactly two servers. This is a notice: it does not change the verdict.',
+    check: '`holdfast machine ls` shows the servers and the witnesses.',
+    act: 'Join a second server if there is only one. Otherwise keep the spare, or remove it with `holdfast machine remove NAME`.',
+    verify: 'The notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'two-machines.md#setting-up',
+  },
 } as const

@@ -1,6 +1,6 @@
 /** What the leader needs to admit machines: X.509, signatures, and a look at the address that a machine claims. */
 
-import type { NodeRole } from '../../model/access/security.ts'
+import type { CertificateRole } from '../../model/access/security.ts'
 
 /** PEM texts. */
 export interface Authority {
@@ -9,7 +9,7 @@ export interface Authority {
 }
 
 export interface NodeCertificateRequest {
-  readonly role: NodeRole
+  readonly role: CertificateRole
   readonly node: string
   readonly hosts: readonly string[]
   /** A SubjectPublicKeyInfo in DER. */

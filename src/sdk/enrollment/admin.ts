@@ -55,7 +55,11 @@ function createTokens({ clock, entropy, crypto }: Env, meta: MetaCaller): Tokens
         const [id, secret] = [toHex(entropy.bytes(tokenIdBytes)), toHex(entropy.bytes(tokenSecretBytes))]
         const request = { id, secretHash: crypto.sha256(utf8(secret)), role, ttlMs, usesMax }
         const { caHash, expiresMs } = await meta.call('createToken', request, { signal })
-        return { token: formatToken({ caHash, id, secret }), id, expiresMs }
+        return {
+          token: formatToken({ caHash, id, secret, ...(role === 'witness' && { isWitness: true }) }),
+          id,
+          expiresMs,
+        }
       }),
     list: (options = {}) =>
       within(clock, options, 'list tokens', async (signal) =>

@@ -26,8 +26,9 @@ export class MemberBackups implements Backups {
   /** Call it with each new assignment. The call that starts the backups resolves when they have stopped. */
   async follow(assignment: Assignment, sealedCaKey: string | undefined): Promise<void> {
     const { member, name: machine } = assignment
+    if (assignment.role === 'witness') return
     // After a rotation, the newest backup must open with the new master key.
-    const facts = JSON.stringify([assignment.members, sealedCaKey])
+    const facts = JSON.stringify([assignment.members, assignment.witnesses, sealedCaKey])
     if (facts !== this.#facts) this.#changes.dispatchEvent(new Event('change'))
     this.#facts = facts
     const memberId = member?.state === 'member' ? member.id : undefined

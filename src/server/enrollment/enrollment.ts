@@ -341,6 +341,7 @@ export class Enrollment {
       clusterId: assignment.clusterId,
       clusterIncarnation: this.#saved.incarnation ?? 0,
       s3Names: [...s3Names],
+      boot: assignment.role === 'witness' ? (this.#env.boot ?? '') : '',
       stateTag,
       certificatesTag: this.#isCertified ? certificatesTag : '',
     }

@@ -26,6 +26,11 @@ export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
     ...(gatewayId !== '' && { gatewayId }),
     ...(id !== '' && { member: { id, state: nameOf(sent.memberState, memberStates, 'member_state') } }),
     members: sent.members.map((one) => ({ id: one.id, address: one.address })),
+    ...(sent.witnesses.length > 0 && {
+      witnesses: sent.witnesses.map((one) => ({ id: one.id, address: one.address })),
+    }),
+    ...(sent.spareReason !== '' && { spareReason: sent.spareReason }),
+    ...(sent.sharesHostWith !== '' && { sharesHostWith: sent.sharesHostWith }),
     ...(sent.endpoint && { endpoint: settingOf(sent.endpoint) }),
     ...(sent.virtualHost && { virtualHost: true }),
   }

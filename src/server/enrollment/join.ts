@@ -134,11 +134,12 @@ async function askWithKey(
   }
 }
 
-function requestOf({ request, token }: JoinOptions, instance: string): SignedRequest['request'] {
-  const { id: tokenId, secret: tokenSecret } = parseToken(token)
+function requestOf({ request, token }: JoinOptions, instance: string, boot = ''): SignedRequest['request'] {
+  const { id: tokenId, secret: tokenSecret, isWitness } = parseToken(token)
   const { name, port, zone = '', metaId = '', clusterId = '', storageCount = 0 } = request
   const join = { tokenId, tokenSecret, name, zone, storageIds: [...request.storageIds], storageCount, metaId }
-  return { instance, clusterId, join, host: checkedHost(request.host, port), port, s3Names: [...request.s3Names] }
+  const place = { host: checkedHost(request.host, port), port, s3Names: [...request.s3Names] }
+  return { instance, clusterId, join, ...place, ...(isWitness && { boot }) }
 }
 
 /** Resolves when all files are durable. */
@@ -148,7 +149,7 @@ export async function joinCluster(
   { instance, log }: { readonly instance: string; readonly log: Log },
 ): Promise<SavedMachine> {
   const { listenHost, signal } = options
-  const request = requestOf(options, instance)
+  const request = requestOf(options, instance, files.env.boot)
   if (!isAddress(options.address)) throw new StoreError('USAGE', `--join ${quote(options.address)} is not host:port`)
   const { ca, address } = await findAuthority(files.env, options.address, parseToken(options.token).caHash, signal)
   const reply = await askWithKey(files, (key, onUnknown) =>

@@ -1,6 +1,6 @@
 /** The ports of a machine's enrollment. Keys and certificates are PEM texts. */
 
-import type { NodeRole } from '../../model/access/security.ts'
+import type { CertificateRole } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Log } from '../../ports/log.ts'
 import type { NetClient } from '../../ports/net.ts'
@@ -26,7 +26,7 @@ export interface Certificate {
   /** SHA-256 of the certificate in DER, in hex digits. */
   readonly hash: string
   /** Undefined for a CA. */
-  readonly role: NodeRole | undefined
+  readonly role: CertificateRole | undefined
   readonly hosts: readonly string[]
   readonly publicKey: Uint8Array
   readonly notBeforeMs: number
@@ -80,4 +80,6 @@ export interface EnrollmentEnv extends Pick<Env, 'clock' | 'entropy' | 'log'> {
   readonly pki: Pki
   readonly network: EnrollmentNetwork
   readonly directory: SecurityDirectory
+  /** The id of the running kernel, which a witness reports. */
+  readonly boot?: string
 }

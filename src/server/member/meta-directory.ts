@@ -38,8 +38,14 @@ export function isOnlyMember({ member, members }: Pick<Assignment, 'member' | 'm
   return member !== undefined && members.every(({ id }) => id === member.id)
 }
 
-export function lostLine(dir: string, assignment: Pick<Assignment, 'member' | 'members'>): string {
+export const witnessReturns = 'No data is lost. The witness returns under a new id as soon as both servers run'
+
+export function lostLine(
+  dir: string,
+  assignment: Pick<Assignment, 'member' | 'members'> & Partial<Pick<Assignment, 'role'>>,
+): string {
   const problem = `the data of meta node ${assignment.member?.id} is missing from ${dir}/${metaName}`
+  if (assignment.role === 'witness') return `${problem}. ${witnessReturns}`
   if (isOnlyMember(assignment)) return `${problem}. If it cannot be mounted again, run "${restoreCommand(dir)}"`
   if (!assignment.members.some(({ id }) => id === assignment.member?.id)) {
     return `the cluster continues without meta node ${assignment.member?.id}, and chooses a new member by itself`

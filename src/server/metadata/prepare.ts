@@ -1,13 +1,17 @@
 /** What `holdfast server` does with its meta directory before each start of the meta node. */
 
 import { shellWord } from '../../base/shell-word.ts'
-import { logFormats } from '../../meta/common/identity.ts'
+import { type Identity, logFormats } from '../../meta/common/identity.ts'
+import { openVerified } from '../../meta/raft/boot.ts'
 import { repairedMarkerFile } from '../../meta/state/corruption-check.ts'
+import { type NodeStores, openBackend } from '../../meta/wal/backend.ts'
+import { HardStateSlots } from '../../meta/wal/hard-state.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
+import { StoreError } from '../../model/errors.ts'
 import { restoreCommand } from '../../model/history/restore-commands.ts'
 import type { BackupDisk } from '../backups/disk.ts'
 import type { DataDirectory } from '../directories.ts'
-import { isOnlyMember, metaName } from '../member/meta-directory.ts'
+import { isOnlyMember, metaName, witnessReturns } from '../member/meta-directory.ts'
 import { catchUp } from './catch-up.ts'
 import { recoverAfterLoss, repairDirectory, repairIdentity } from './repair.ts'
 import { orDamage } from './repair-state.ts'
@@ -16,8 +20,20 @@ import { BrokenStateError } from './wrong-state.ts'
 export interface PrepareOptions {
   readonly data: DataDirectory
   readonly disks: readonly BackupDisk[]
-  readonly assignment: Pick<Assignment, 'member' | 'members'>
+  readonly assignment: Pick<Assignment, 'member' | 'members' | 'witnesses'> & Partial<Pick<Assignment, 'role'>>
   readonly say: (line: string) => void
+}
+
+/** Nothing is repaired, because a witness that may have lost an entry or a vote must never vote again. */
+async function verifyWitness(stores: NodeStores, identity: Identity): Promise<undefined> {
+  const slots = await HardStateSlots.open(stores.files, identity)
+  const backend = await openBackend(stores, logFormats.segments)
+  try {
+    if (await backend.isEmpty()) throw new StoreError('DATA_LOST', 'its Raft log is missing')
+    await openVerified(backend, slots, undefined, 0)
+  } finally {
+    await backend.close()
+  }
 }
 
 async function prepare({ data, disks, assignment, say }: PrepareOptions): Promise<undefined> {
@@ -25,8 +41,10 @@ async function prepare({ data, disks, assignment, say }: PrepareOptions): Promis
   const report = (line: string): void => say(`${data.path}/${metaName}: ${line}`)
   const identity = await repairIdentity(stores, report)
   if (identity?.ready !== true || identity.node !== assignment.member?.id) return
-  if (identity.witness || identity.log !== logFormats.segments) return
-  const memberIds = [...new Set([identity.node, ...assignment.members.map(({ id }) => id)])]
+  if (identity.log !== logFormats.segments) return
+  if (identity.witness) return verifyWitness(stores, identity)
+  const { members, witnesses = [] } = assignment
+  const memberIds = [...new Set([identity.node, ...[...members, ...witnesses].map(({ id }) => id)])]
   const context = { stores, identity, disks, memberIds, report }
   const isRecovering = identity.recoveryTerm > 0 || (await stores.files.read(repairedMarkerFile)) !== undefined
   if (!isRecovering) {
@@ -63,6 +81,7 @@ export async function prepareMetadata(options: PrepareOptions): Promise<string |
   if (typeof damage !== 'string') return brokenAdvice(options, damage)
   const { data, assignment } = options
   const problem = `${data.path}/${metaName} is damaged: ${damage}`
+  if (assignment.role === 'witness') return `${problem}. ${witnessReturns}`
   const restore = `run "${restoreCommand(data.path)}"`
   if (isOnlyMember(assignment)) {
     return `${problem}. If a disk is not mounted, mount it and start again. Otherwise leave the directory in place and ${restore}`

@@ -119,6 +119,10 @@ export class RestoreFollower {
     })
   }
 
+  get #isWitness(): boolean {
+    return this.#parts.enrollment.assignment.role === 'witness'
+  }
+
   async #ownIncarnation(): Promise<number | undefined> {
     const identity = await metaIdentity(this.#parts.data).catch(() => undefined)
     return identity?.clusterId ? identity.clusterIncarnation : undefined
@@ -181,7 +185,8 @@ export class RestoreFollower {
 
   async #mustRestart(news: News, known: number | undefined): Promise<boolean> {
     const own = await this.#ownIncarnation()
-    if (own !== undefined && own < news.incarnation) return own < news.chosenIncarnation
+    // The directory of a witness holds no change that could be lost.
+    if (own !== undefined && own < news.incarnation) return own < news.chosenIncarnation || this.#isWitness
     if (known === undefined || news.incarnation <= known) return false
     // Its nodes and gateways may remember the revocations and keys of the history that was given up.
     if (known < news.chosenIncarnation) return true
@@ -256,7 +261,7 @@ export class RestoreFollower {
         const error = asStoreError(cause, 'join it')
         if (signal.aborted || !isOutage(error)) {
           const problem = `the restored cluster does not know this machine (${error.message})`
-          const advice = `join again with --join ${addresses[0]} and a new server token`
+          const advice = `join again with --join ${addresses[0]} and a new ${this.#isWitness ? 'witness' : 'server'} token`
           throw new StoreError('NOT_FOUND', `${problem}: ${advice}`, { cause })
         }
         if (isFirst) say(`this machine waits for the restored cluster at ${addresses.join(', ')}: ${error.message}`)

@@ -25,6 +25,7 @@ import type {
   Reports,
   Services,
 } from './ports.ts'
+import { awaitsVote, witnessNotes } from '../member/witness.ts'
 import type { MachineReleases } from '../releases/machine-releases.ts'
 import type { EndpointReport } from '../../model/endpoint/setting.ts'
 
@@ -84,6 +85,7 @@ export class Machine {
   #console: Client | undefined
   #jobs: { readonly stop: AbortController; readonly seeds: readonly string[] } | undefined
   #failure: StoreError | undefined
+  #witnessNotes: readonly string[] = []
   #hasStartedStorage = false
   #isReady = false
 
@@ -221,6 +223,9 @@ export class Machine {
     const backedUp = isOnlyMember(this.#assignment) ? this.#untilBackedUp() : undefined
     if (gatewayId !== undefined && services !== undefined) await this.#startServices(services, gatewayId, backedUp)
     await this.#untilReady()
+    // The message of a witness that is ready says whether it votes.
+    for (let waitedMs = 0; awaitsVote(this.#assignment) && waitedMs < slowMs; waitedMs += pollMs)
+      await this.#sleep(pollMs)
     await reports.saveState().catch((error: unknown) => say(asStoreError(error, 'save the options').message))
     await (backedUp ?? this.#atMost(backupsReadyMs, backups.ready()))
     this.#stopping.signal.throwIfAborted()
@@ -308,7 +313,10 @@ export class Machine {
   }
 
   async #followMember(): Promise<void> {
-    const { member, enrollment } = this.#parts
+    const { member, enrollment, say } = this.#parts
+    const notes = witnessNotes(this.#assignment)
+    for (const note of notes) if (!this.#witnessNotes.includes(note)) say(note)
+    this.#witnessNotes = notes
     const lostBefore = member.lostId
     await member.follow(this.#assignment)
     if (member.lostId !== lostBefore) enrollment.refreshSoon()

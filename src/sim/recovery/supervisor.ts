@@ -137,10 +137,12 @@ export class SimSupervisor implements MetaProcess {
       const others = (assignment()?.members ?? []).filter((peer) => peer.id !== id && peer.address !== address)
       const directory = data.at('meta')
       const own = { id, machine, listen: address, advertise: [address], peers: [...others, { id, address }] }
+      const witness = assignment()?.role === 'witness'
+      const secrets = witness ? { masterKey: undefined } : { masterKey, enrollment: enrollmentDriver }
       const node = createMetaNode(
-        { ...env, security: { ...masterKeyOnly(crypto, random), masterKey, enrollment: enrollmentDriver } },
+        { ...env, security: { ...masterKeyOnly(crypto, random), ...secrets } },
         directory.metaStores(env.entropy, child.host),
-        { ...metaConfig(0, 1, timers), ...this.#context.tuning?.meta, ...own, dataDir: directory.path },
+        { ...metaConfig(0, 1, timers), ...this.#context.tuning?.meta, ...own, witness, dataDir: directory.path },
         { compactEntries, trailingEntries: Math.floor(compactEntries / 4), retainBytes: 200 * compactEntries },
       )
       child.node = node

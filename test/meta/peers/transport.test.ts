@@ -53,6 +53,7 @@ class End {
     const self = { node: name, incarnation: id(number), clusterId: id(99), clusterIncarnation }
     this.transport = new Transport(env, self, [`${name}:1`], {
       location,
+      isWitness: () => false,
       histories: new PeerHistories({
         log: env.log,
         appliedIndex: () => this.marks.at(-1)?.index ?? 0,

@@ -23,6 +23,8 @@ export class TestMachine {
   readonly port: number
   /** The command line of the build that the server runs. This build starts through bin/holdfast. */
   build = cliPath
+  /** A witness is given no disk. */
+  hasDisk = true
 
   constructor(root: string, name: string, host: string, port: number) {
     this.#root = join(root, name)
@@ -48,7 +50,7 @@ export class TestMachine {
 
   /** `flags` come last, so they override the machine's own. */
   spawn(flags: readonly string[], env: Variables = {}): Running {
-    const disk = flags.includes('--disk') ? [] : ['--disk', this.disk]
+    const disk = flags.includes('--disk') || !this.hasDisk ? [] : ['--disk', this.disk]
     const place = ['--machine', this.name, '--listen', this.host, '--port', String(this.port)]
     return spawnServer(['--data', this.dir, ...disk, ...place, ...flags], { env, cli: this.build })
   }

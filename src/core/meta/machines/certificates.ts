@@ -15,12 +15,13 @@ export interface CertifiedNode extends MachineNode {
   readonly hosts: readonly string[]
 }
 
-/** The nodes that the machine must run. A storage certificate names no loopback address: no client could need it. */
+/** The nodes that the machine must run. No client needs a loopback address of a storage node or a witness. */
 export function certifiedNodes(reader: RecordReader, machine: MachineRecord): CertifiedNode[] {
   const { host, name, s3Names, lostMember } = machine
   const own = [host, name, ...loopbackHosts, ...s3Names]
   const shared = endpointHosts(readEndpoint(reader)?.setting ?? noEndpoint).filter((one) => !own.includes(one))
-  const hosts = { storage: [host], meta: [host, ...loopbackHosts], gateway: withWildcards([...own, ...shared]) }
+  const meta = machine.role === 'witness' ? [host] : [host, ...loopbackHosts]
+  const hosts = { storage: [host], meta, gateway: withWildcards([...own, ...shared]) }
   return nodesOf(machine)
     .filter(({ role, id }) => !(role === 'storage' ? isRemovedStorageNode(reader, id) : role === 'meta' && lostMember))
     .map((node) => ({ ...node, hosts: hosts[node.role] }))

@@ -79,7 +79,11 @@ function checkLocation(others: readonly MachineRecord[], { host, port, s3Names }
   demand(s3Names.length <= s3NamesMax, `a machine can have at most ${s3NamesMax} further names for S3`)
   const holder = others.find((one) => one.host.toLowerCase() === host.toLowerCase() && one.port === port)
   if (holder !== undefined) {
-    const advice = `give another --advertise, or mount and name the disks of that machine. Only if those are lost, run "holdfast machine remove ${holder.name}" first`
+    const remove = `run "holdfast machine remove ${holder.name}" first`
+    const advice =
+      holder.role === 'witness'
+        ? `give another --advertise. If this machine replaces that witness, ${remove}`
+        : `give another --advertise, or mount and name the disks of that machine. Only if those are lost, ${remove}`
     refuse('ALREADY_EXISTS', `${address} is the address of machine ${holder.name}: ${advice}`)
   }
   const isRoutable = (one: Location): boolean => isBeyondLoopback(addressOf(one.host, one.port))
@@ -125,12 +129,14 @@ export function checkJoin(reader: RecordReader, command: JoinCommand): MachineRe
     refuse('CONDITION_FAILED', `meta node ${command.metaId} is the witness of machine ${former.name}: join without it`)
   }
   const others = readMachines(reader).filter(({ name }) => name !== former?.name)
-  if (former === undefined && others.some(({ name }) => name === command.name)) {
-    const advice = [
-      'if this is another machine, give another --machine',
-      'If it is the same one, mount its disks and name them with --disk',
-      `Only if those are lost, run "holdfast machine remove ${command.name}" first`,
-    ].join('. ')
+  const namesake = others.find(({ name }) => name === command.name)
+  if (former === undefined && namesake !== undefined) {
+    const remove = `run "holdfast machine remove ${command.name}" first`
+    const ifSame =
+      namesake.role === 'witness'
+        ? `If it replaces that witness, ${remove}`
+        : `If it is the same one, mount its disks and name them with --disk. Only if those are lost, ${remove}`
+    const advice = `if this is another machine, give another --machine. ${ifSame}`
     refuse('ALREADY_EXISTS', `the cluster already has a machine named ${command.name}: ${advice}`)
   }
   const { machinesMax } = enrollmentLimits

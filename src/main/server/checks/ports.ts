@@ -56,16 +56,25 @@ export async function freeStoragePorts({ nodeListen, port, s3Port }: Addresses, 
   return wanted
 }
 
-/** Throws PORT_IN_USE if a port stays taken for `waitMs`, or USAGE. `meta: false` leaves out the meta node's ports. */
+interface PortCheck {
+  /** False leaves out the meta node's ports. */
+  readonly meta: boolean
+  readonly storage: number
+  readonly waitMs: number
+  /** False leaves out those of S3 and the console. */
+  readonly hasWeb?: boolean
+}
+
+/** Throws PORT_IN_USE if a port stays taken for `waitMs`, or USAGE. */
 export async function checkPorts(
   addresses: Addresses,
-  { meta, storage, waitMs }: { readonly meta: boolean; readonly storage: number; readonly waitMs: number },
+  { meta, storage, waitMs, hasWeb = true }: PortCheck,
 ): Promise<void> {
   const { nodeListen, webListen } = addresses
   const { nodes, web } = neededPorts(addresses, { meta, storage })
   const endMs = performance.now() + waitMs
   for (const one of nodes) await close(await listenBy(endMs, nodeListen, one))
-  for (const one of web) await close(await listenBy(endMs, webListen, one))
+  for (const one of hasWeb ? web : []) await close(await listenBy(endMs, webListen, one))
 }
 
 /** Throws UNAVAILABLE unless the advertised address leads to this machine. For a machine that joins, the leader checks. */

@@ -21,6 +21,7 @@ import { keptStorageNodes, planStart, portWaitMs } from '../../../server/start/p
 import type { ProcessCounts } from '../../../server/start/process-counts.ts'
 import { asStoreError } from '../../../model/errors.ts'
 import type { SavedState } from '../../../server/start/saved-state.ts'
+import { checkWitnessStart } from '../../../server/member/witness.ts'
 import { readToken } from '../../enrollment/token-file.ts'
 import { createDisksEnv } from '../../node/disks/disk-paths.ts'
 import { securityEntry } from '../../local/secure.ts'
@@ -45,6 +46,7 @@ export interface CheckedStart {
   readonly counts: ProcessCounts
   /** True if the cluster gives the machine new storage nodes at this start. */
   readonly getsNodes: boolean
+  readonly isWitness: boolean
   readonly state: SavedState
   /** Undefined if the data directory has never joined a cluster. */
   readonly before: Enrollment | undefined
@@ -117,11 +119,15 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
   const waitMs = portWaitMs(dir, state, lastClusterFile(dir))
   const joined = await openEnrollment(given, state, environment)
   const disksEnv = await createDisksEnv()
-  const settings =
+  const recalled =
     joined === undefined ? given : await recallSettings(disksEnv, values, state, joined.assignment, hasToken)
-  const warnings = [...values.warnings, ...state.warnings, ...(await checkChildSettings(settings, state))]
-  const wanted = countsOf(settings, environment)
-  const action = actionOf(settings, state, joined !== undefined)
+  const warnings = [...values.warnings, ...state.warnings, ...(await checkChildSettings(recalled, state))]
+  const wanted = countsOf(recalled, environment)
+  const action = actionOf(recalled, state, joined !== undefined)
+  const token = action === 'join' ? readToken(recalled.tokenFile, environment) : undefined
+  const isWitness = token === undefined ? joined?.assignment.role === 'witness' : parseToken(token).isWitness === true
+  if (isWitness) checkWitnessStart(dir, recalled, joined?.assignment)
+  const settings = isWitness ? { ...recalled, disks: [] } : recalled
   const presets = readPresets(environment, action === 'init')
   if (joined !== undefined && !state.exists) state.assume({ disks: disksOfLastRun(dir) })
   const { isNew, isFirstMember, isUnplaced, takesOver } = planStart(action, {
@@ -131,7 +137,6 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
   })
   const startFile =
     settings.applyFile === undefined ? undefined : readStartFile(settings.applyFile, environment, isNew, warnings)
-  const token = action === 'join' ? readToken(settings.tokenFile, environment) : undefined
   const masterKeys = isFirstMember ? readMasterKeys(settings.masterKeyFile, environment) : []
   if (joined !== undefined) {
     await checkSameCluster(settings, environment)
@@ -142,16 +147,16 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
     settings,
     place: await choosePlace(settings, isUnplaced ? [] : undefined),
   }
-  const complete = withMinioUrls(placed, environment, warnings)
+  const complete = isWitness ? placed : withMinioUrls(placed, environment, warnings)
   const readsKey = presets.rootKey === undefined || presets.isMinioKey === true
   warnings.push(...ignoredVariables(environment, minioUrlVariables(placed), readsKey))
   const layout = { settings: complete, addresses: addressesOf(complete, place) }
   const disks = await inspectDisks(disksEnv, settings)
   const keptNodes = keptStorageNodes(action, disks, joined?.assignment.storageIds)
-  const getsNodes = keptNodes === undefined
+  const getsNodes = keptNodes === undefined && !isWitness
   const counts = getsNodes && !isUnplaced ? await withinFreePorts(wanted, layout) : wanted
-  const storage = keptNodes ?? counts.storage.count
-  if (!isUnplaced) await checkPorts(layout.addresses, { meta: !takesOver, storage, waitMs })
+  const storage = isWitness ? 0 : (keptNodes ?? counts.storage.count)
+  if (!isUnplaced) await checkPorts(layout.addresses, { meta: !takesOver, storage, waitMs, hasWeb: !isWitness })
   const isMoving = joined !== undefined && joined.assignment.host !== place.host
   if (isMoving || (isFirstMember && !isUnplaced)) await checkReachable(layout.addresses)
   // A member needs a certificate for its new address before it can tell the cluster.
@@ -161,6 +166,7 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
     layout,
     counts,
     getsNodes,
+    isWitness,
     state,
     before,
     disks,

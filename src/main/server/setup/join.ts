@@ -34,13 +34,16 @@ export function setupOf(
   }
 }
 
-export async function joinCluster({ before, state, token = '' }: CheckedStart, setup: Setup): Promise<Enrollment> {
+export async function joinCluster(
+  { before, state, isWitness, token = '' }: CheckedStart,
+  setup: Setup,
+): Promise<Enrollment> {
   const { layout, signal } = setup
   const { dir, join: address = '' } = layout.settings
   // Only a restore or a recovery makes a cluster forget a machine.
-  if (state.current.refusal === 'unknown') await checkNotOutdated(dir, Number.POSITIVE_INFINITY)
+  if (state.current.refusal === 'unknown' && !isWitness) await checkNotOutdated(dir, Number.POSITIVE_INFINITY)
   // A meta directory without an enrollment is that of a separate process, which this machine takes over.
-  const meta = before === undefined ? await metaIdentityIn(dir) : undefined
+  const meta = before === undefined && !isWitness ? await metaIdentityIn(dir) : undefined
   const clusterId = setup.request.clusterId ?? (meta?.clusterId || undefined)
   const request = { ...setup.request, metaId: meta?.node, clusterId }
   return Enrollment.join(enrollmentEnv(dir), {

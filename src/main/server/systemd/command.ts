@@ -19,6 +19,7 @@ import { formatToken, parseToken } from '../../../model/enrollment/token.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { currentDisks } from '../../../server/disks/disk-list.ts'
 import type { SavedState } from '../../../server/start/saved-state.ts'
+import { checkWitnessStart } from '../../../server/member/witness.ts'
 import { noDiskReason } from '../../../storage/disks.ts'
 import { installedDirectory, isServerProcess } from '../../discovery/candidates.ts'
 import { readToken } from '../../enrollment/token-file.ts'
@@ -136,7 +137,8 @@ async function keepRunning({ settings, state }: Setup, { variables }: SetupReque
   if (acceptsEmpty || !isDeepStrictEqual(options, state.current.options)) return undefined
   if (cluster === undefined || !isServerProcess(cluster.pid ?? 0)) return undefined
   const answers = await Promise.all(cluster.storage.map(({ address }) => isReady(httpOf(address), noDiskReason)))
-  if (!answers.includes(true) && (cluster.s3 === undefined || joinsElsewhere(settings))) return undefined
+  const serves = cluster.s3 !== undefined || cluster.witness !== undefined
+  if (!answers.includes(true) && (!serves || joinsElsewhere(settings))) return undefined
   await checkSameCluster({ ...settings, tokenFile: undefined }, variables)
   // This starts the units that the server's wants.
   await runProgram('systemctl', 'start', serverUnit)
@@ -173,6 +175,12 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   const settings = serverSettings(values, state.current.options, Boolean(start.environment[tokenVariable]))
   const setup = { start, settings, state, installed }
   const request = await requestOf(setup, surroundings)
+  const token = request.variables[tokenVariable]
+  const isWitness = hasJoined(state)
+    ? lastClusterFile(dir)?.witness !== undefined
+    : token && parseToken(token).isWitness
+  // No disk may change its owner for a start that is refused.
+  if (isWitness) checkWitnessStart(dir, settings, undefined)
   const wasEnabled = isUnitEnabled()
   const uid = await prepare(setup).catch((error: unknown) => {
     throw isStoreError(error) ? error : ioError('prepare', 'this machine', error)
@@ -190,7 +198,7 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
       throw error
     }))
   const cluster = lastClusterFile(dir)
-  if (hasJoined(state) && request.variables[tokenVariable] === undefined && joinsElsewhere(settings)) {
+  if (hasJoined(state) && token === undefined && joinsElsewhere(settings)) {
     const members = cluster?.meta.map(({ address }) => address).join(', ')
     start.warn(`--join has joined nothing: this machine already belongs to the cluster of ${members}`)
   }

@@ -28,6 +28,7 @@ export async function withDiskReport(ready: Ready, dir: string, cluster: Cluster
     json: { ...ready.json, unopenedDisks },
     text,
   })
+  if (cluster?.witness !== undefined) return result([], ready.text)
   try {
     const unopened = await askCluster(dir, cluster)
     if (unopened.length === 0) return result([], ready.text)

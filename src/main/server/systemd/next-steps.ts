@@ -42,7 +42,8 @@ const lastSteps = [
 
 function stepsOf(settings: ServerSettings, cluster: ClusterFile | undefined, isTerminal: boolean): string[] {
   const address = (cluster?.meta.find(({ pid }) => pid !== 0) ?? cluster?.meta[0])?.address
-  if (address === undefined || settings.start === undefined) return ['Next:', '  sudo holdfast status']
+  if (address === undefined || settings.start === undefined || cluster?.witness !== undefined)
+    return ['Next:', '  sudo holdfast status']
   if (isLoopbackHost(hostOf(address))) return ['Next:', '  sudo holdfast address set --name NAME', ...lastSteps]
   if (settings.start === 'init') return joinLines(settings, address, isTerminal)
   const head = 'In a new cluster, when all machines have joined, run on the first:'

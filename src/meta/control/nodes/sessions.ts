@@ -12,6 +12,7 @@ import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { listedPeers } from '../../common/listed-peers.ts'
 import { type HeartbeatFacts, heartbeatFacts } from './heartbeat.ts'
 import { type NodeStream, Orders } from './orders.ts'
 import { overtaken, type RegistrationHost, Registrations, wentAway } from './registrations.ts'
@@ -252,7 +253,8 @@ export class Sessions {
 
   /** The meta nodes' advertised addresses, or the configured ones until those are known. */
   #metaAddresses(): string[] {
-    const told = this.#context.replicator.status().peers.flatMap((peer) => peer.addresses)
+    const { replicator, points } = this.#context
+    const told = listedPeers(replicator.status(), points.machines().length > 0).flatMap((peer) => peer.addresses)
     return told.length > 0 ? told : this.#context.config.peers.map((peer) => peer.address)
   }
 

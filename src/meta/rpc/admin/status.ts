@@ -57,6 +57,7 @@ export interface StatusSources {
   readonly alerts?: AlertStatus
   readonly drills?: { notices(): HealthFinding[] }
   readonly releases?: { notices(): HealthFinding[] }
+  readonly witnesses?: { notices(): HealthFinding[] }
   readonly rotation?: Pick<KeyRotation, 'notices' | 'work'>
   readonly handover?: Pick<Handover, 'notices'>
 }
@@ -161,6 +162,7 @@ function composeParts(
       ...(journals?.notices() ?? []),
       ...(rescueTurns?.notices() ?? []),
       ...(members?.notices() ?? []),
+      ...(sources.witnesses?.notices() ?? []),
       ...security.notices,
       ...(jobs?.notices?.filter((notice) => notice !== noCopyOutside || applied.objects > 0) ?? []),
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),

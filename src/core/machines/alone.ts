@@ -10,7 +10,7 @@ const acksMax = 2
 
 export interface StorageMachine {
   readonly name: string
-  /** Its disks that the cluster counts on, including failed ones. */
+  /** Its disks that have not failed, including those of a node that is down. */
   readonly disks: number
   /** `present`: only lack of space could keep one of its disks from taking a put. `unknown`: the leader is new. */
   readonly presence: 'present' | 'away' | 'unknown'
@@ -37,7 +37,7 @@ export interface AloneStep {
 }
 
 export function aloneAcks(disks: number): number {
-  return Math.min(acksMax, disks)
+  return Math.max(1, Math.min(acksMax, disks))
 }
 
 /** Undefined if there is nothing to do now. */

@@ -15,7 +15,7 @@ type Level = 'machine' | 'node' | 'disk'
 export type DomainCounts = Readonly<Record<Level, number>>
 /** What the cluster has, including what is down, full or in maintenance. */
 export interface MemberCounts extends Omit<DomainCounts, 'disk'> {
-  /** Set while a machine writes alone. The other numbers are then those of that machine. */
+  /** Set while a machine writes alone. The other numbers are then 1. */
   readonly alone?: { readonly machine: string; readonly acks: number } | undefined
 }
 

@@ -11,6 +11,7 @@ import type { Repair } from '../repair/repair.ts'
 import { queuedIn } from '../repair/spread/exposure.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { aloneFindings } from './findings.ts'
+import { workingDisks } from './pair.ts'
 
 /** A running node finds a new leader within this time. */
 const attachMs = 1000
@@ -103,7 +104,7 @@ export class AloneControl {
     return [...groupedBy(counted, 'machine')].map(([name, disks]) => {
       const all = disks.map(presenceOf)
       const presence = (['present', 'unknown'] as const).find((one) => all.includes(one)) ?? 'away'
-      return { name, disks: disks.length, presence }
+      return { name, disks: workingDisks(disks, name), presence }
     })
   }
 

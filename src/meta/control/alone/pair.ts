@@ -1,11 +1,11 @@
 /** What the committed records say about two servers and a witness, and what follows for puts and repair. */
 
-import { aloneAcks } from '../../../core/machines/alone.ts'
 import { hasWitnessMachine, readAlonePeriods } from '../../../core/meta/alone/periods.ts'
 import type { AlonePeriod } from '../../../core/meta/alone/schema.ts'
 import type { RecordReader } from '../../../core/meta/objects/versions.ts'
 import type { FailureDomains } from '../../../core/placement/spread.ts'
 import type { MemberCounts } from '../../../model/disks/counted-replicas.ts'
+import { comesBack, type DiskView } from '../nodes/views.ts'
 
 export interface Pair {
   readonly hasWitness: boolean
@@ -20,20 +20,25 @@ export function readPair(records: RecordReader): Pair {
   return { hasWitness: hasWitnessMachine(records), periods, writing: periods.find(({ isWriting }) => isWriting) }
 }
 
-/** How replicas count while `machine` writes alone. */
-export function aloneMembers({ nodes }: FailureDomains, machine: string, acks?: number): MemberCounts {
-  const own = nodes.filter((one) => one.machine === machine)
-  const disks = own.reduce((sum, one) => sum + one.disks, 0)
-  return { machine: 1, node: own.length, alone: { machine, acks: acks ?? aloneAcks(disks) } }
+/** How replicas count while `machine` writes alone. Any two of its disks do, also those of one node. */
+export function aloneMembers(machine: string, acks: number): MemberCounts {
+  return { machine: 1, node: 1, alone: { machine, acks } }
+}
+
+/** A disk that has failed is left out, so that the machine can write alone although that disk was not replaced. */
+export function workingDisks(disks: Iterable<DiskView>, machine: string): number {
+  const works = (disk: DiskView): boolean =>
+    comesBack(disk) && disk.record.state !== 'read-only' && disk.record.drain === undefined
+  return [...disks].filter((disk) => disk.machine === machine && works(disk)).length
+}
+
+export function mayWriteAlone({ pair, members }: { pair: Pair; members: FailureDomains }): boolean {
+  return pair.hasWitness && members.count.machine === 2
 }
 
 /** The machine that would write alone without these nodes, which must be all of the other machine. */
-export function survivorWithout(
-  { hasWitness }: Pair,
-  members: FailureDomains,
-  stopped: readonly string[],
-): string | undefined {
-  if (!hasWitness || members.count.machine !== 2) return undefined
+export function survivorWithout(pair: Pair, members: FailureDomains, stopped: readonly string[]): string | undefined {
+  if (!mayWriteAlone({ pair, members })) return undefined
   const [survivor, ...more] = new Set(
     members.nodes.flatMap(({ node, machine }) => (stopped.includes(node) ? [] : machine)),
   )

@@ -307,7 +307,7 @@ export class Topology {
   /** What a new chunk's replicas are counted by. */
   get writeMembers(): MemberCounts {
     const { writing } = this.pair
-    return writing === undefined ? this.members.count : aloneMembers(this.members, writing.machine, writing.acks)
+    return writing === undefined ? this.members.count : aloneMembers(writing.machine, writing.acks)
   }
 
   /** The `members` that are not down. */

@@ -3,7 +3,8 @@
 import type { MetaConfig } from '../../../config/types.ts'
 import { FailureDomains, spanOf } from '../../../core/placement/spread.ts'
 import { countReplicas } from '../../../core/placement/write-concern.ts'
-import { aloneMembers, survivorWithout } from '../alone/pair.ts'
+import { aloneAcks } from '../../../core/machines/alone.ts'
+import { aloneMembers, survivorWithout, workingDisks } from '../alone/pair.ts'
 import {
   type CountedReplicas,
   copiesNeeded,
@@ -301,6 +302,9 @@ export function refusedWithout(
   const remaining = leaves
     ? new FailureDomains(members.nodes.filter(({ node }) => !ids.includes(node))).count
     : writeMembers
-  const after = survivor === undefined ? remaining : aloneMembers(members, survivor)
+  const after =
+    survivor === undefined
+      ? remaining
+      : aloneMembers(survivor, aloneAcks(workingDisks(topology.disks.values(), survivor)))
   return whyWith((node) => !without.includes(node) && active(node), after)
 }

@@ -89,6 +89,15 @@ describe('controllers: one of two servers writes alone', () => {
     expect([await isAccepted([3]), await isAccepted([1, 3])]).to.eql([false, true])
   })
 
+  it('takes them on its only working disk', async () => {
+    await start('aabb')
+    world.node(4).state = 'failed'
+    await world.advance(2000)
+    kill('a')
+    await world.until('b writes alone', () => writer() === 'b')
+    expect(await isAccepted([3])).to.equal(true)
+  })
+
   it('begins when the only disk of a running server fails, and not when it is full', async () => {
     await start('abb')
     world.node(1).freeForNewBytes = 0

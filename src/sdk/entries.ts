@@ -290,6 +290,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     })),
     notices: reply.notices.map(findingOf),
     ...pick(reply, 'canLose', 'clusterId', 'clusterVersion', 'objects', 'bytes'),
+    ...(reply.mayWriteAlone && { mayWriteAlone: true }),
     tolerance: reply.tolerance ? toleranceOf(reply.tolerance) : null,
     meta: membersOf(reply.meta),
     nodes: reply.nodes.map(nodeOf),

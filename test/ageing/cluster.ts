@@ -11,6 +11,7 @@ import { metaTimesDefault } from '../../src/sdk/meta/session.ts'
 import { freePort, until } from '../support/processes.ts'
 import { TestMachine, untilReady } from '../support/server/machines.ts'
 import type { Tally } from './tally.ts'
+import { witnessToken } from '../support/server/witness.ts'
 
 export interface Sizes {
   /** Puts leave over 100 MiB free, so a disk below 512 MiB cannot be kept 70 % full. */
@@ -72,6 +73,10 @@ export class Cluster {
     return this.machines.filter((machine) => this.#running.has(machine))
   }
 
+  get #witnesses(): number {
+    return this.shape.machines === 2 ? 1 : 0
+  }
+
   disksOf({ disk }: TestMachine): string[] {
     return this.shape.stripes ? [disk, `${disk}-2`] : [disk]
   }
@@ -97,7 +102,11 @@ export class Cluster {
     await Promise.all(
       others.map((machine) => this.start(machine, [...first.joinFlags(), ...flagsOf(machine), ...single])),
     )
-    await first.untilHealthy(this.machines.length)
+    if (this.#witnesses > 0) {
+      const witness = Object.assign(this.add('w'), { hasDisk: false })
+      await this.start(witness, first.joinFlags(await witnessToken(first)))
+    }
+    await first.untilHealthy(this.machines.length + this.#witnesses, this.machines.length)
     this.store = await connect({ dir: first.dir, meta: this.machines.map(({ host, port }) => `${host}:${port}`) })
   }
 
@@ -170,8 +179,10 @@ export class Cluster {
       async () => {
         if (this.#tally.failed.aborted) return true
         const { meta, nodes, chunks, codes } = await this.store.admin.status({ timeoutMs: 5000 })
-        const up = [meta.filter(({ reachable }) => reachable), nodes.filter(({ health }) => health === 'up')]
-        if (up.every(({ length }) => length === this.running.length) && (!isWhole || chunks.degraded === 0)) return true
+        const members = meta.filter(({ reachable }) => reachable).length - this.#witnesses
+        const up = [members, nodes.filter(({ health }) => health === 'up').length]
+        const isCopied = chunks.degraded === 0 && codes.every(({ code }) => code !== 'WRITING_ALONE')
+        if (up.every((count) => count === this.running.length) && (!isWhole || isCopied)) return true
         throw new Error(JSON.stringify({ chunks, codes }))
       },
       300_000,

@@ -14,8 +14,8 @@ import { ageingNeeds, namespaceFlags } from './namespace.ts'
 import { Ageing, type Settings } from './run.ts'
 import { Tally } from './tally.ts'
 
-const usage = `Usage: npm run ageing -- [--minutes 60] [--machines 1|3] [--single] [--small] [--stripes] [--directory] [--seed N] [--rate N]
---small stores less data. --stripes adds a bucket with 4+2, and needs three machines.
+const usage = `Usage: npm run ageing -- [--minutes 60] [--machines 1|2|3] [--single] [--small] [--stripes] [--directory] [--seed N] [--rate N]
+Two machines get a witness. --small stores less data. --stripes adds a bucket with 4+2, and needs three machines.
 --directory keeps the archive on a disk that comes and goes.
 --rate is the most operations a second. With --minutes 0, the load ends as soon as each event has happened a few times.`
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
@@ -33,7 +33,7 @@ function readArguments(): Settings {
       rate: { type: 'string' },
     },
   })
-  if (!['1', '3'].includes(values.machines)) throw new Error('--machines must be 1 or 3')
+  if (!['1', '2', '3'].includes(values.machines)) throw new Error('--machines must be 1, 2 or 3')
   if (values.stripes && values.machines !== '3') throw new Error('--stripes needs --machines 3')
   return {
     minutes: numberOf('minutes', values.minutes, 0, 1440),

@@ -39,7 +39,8 @@ describe('holdfast server: a witness', () => {
     expect((await alpha.s3('PUT', '/pair/one', contentOf('one'))).status).to.equal(200)
     await alpha.kill()
     await until('the survivor serves', () => expectStored(bravo, 'pair', ['one']).then(() => true))
-    await bravo.ok('mb alone')
+    expect((await bravo.s3('PUT', '/pair/two', contentOf('two'))).status).to.equal(200)
+    expect((await bravo.cli('status')).stdout).to.contain('machine bravo writes alone since')
 
     await bravo.kill()
     await until('it has no leader', async () =>

@@ -25,6 +25,7 @@ export const guarantees: Readonly<Record<string, readonly string[]>> = {
   'Machine failure': ['long/address/three-servers'],
   'Metadata loss': ['long/backups/lose-metadata'],
   'Old or damaged metadata': ['real/server-rollback', 'real/server-meta-damage'],
+  'Two servers': ['real/server-witness'],
   'Wrong delete': ['long/drills/wrong-delete'],
   'Loss of all machines': ['long/drills/lose-everything'],
   'Site failure': ['long/drills/lose-site'],

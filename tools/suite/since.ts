@@ -66,6 +66,7 @@ export const rows: Readonly<Record<string, Row>> = {
     'undo',
     'claims',
   ]),
+  'src/meta/control/alone': row('address/two-servers drills/live-pair ageing/ageing-witness', ['claims']),
   'src/meta/control/rescue': row('ageing export'),
   'src/meta/control/volumes': row('volumes undo ageing', ['space', 'undo']),
   'src/meta/undo': row('ageing undo drills/wrong-delete', ['undo', 'claims']),

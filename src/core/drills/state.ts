@@ -16,6 +16,7 @@ export interface ClusterStatus {
   readonly codes: Rows<{ code: string; summary: string }>
   readonly notices: ClusterStatus['codes']
   readonly canLose: number
+  readonly mayWriteAlone?: boolean
   readonly tolerance?: Maybe<{ data?: Maybe<{ machines: number; zones: number }> }>
   readonly chunks?: Maybe<{ total: number; full: number; lost: number; checking?: number }>
   readonly meta: Rows<{ id: string; role: string; reachable: boolean; logFault?: string | undefined }>
@@ -120,8 +121,11 @@ function lossReason(status: ClusterStatus, hit: Targets): string | undefined {
   }
   const others = nodes.filter(({ id, mode }) => mode === 'active' && !storageHit.includes(id))
   const left = others.length
-  if (storageHit.length > 0 && left < nodesForPuts) return `${several(left)} would be left, too few to store anything`
-  if (span(others, 'machine') < Math.min(nodesForPuts, span([...others, ...targets], 'machine'))) {
+  const isAloneAfter =
+    status.mayWriteAlone === true && span(others, 'machine') === 1 && span([...others, ...targets], 'machine') === 2
+  if (storageHit.length > 0 && left < nodesForPuts && !isAloneAfter)
+    return `${several(left)} would be left, too few to store anything`
+  if (!isAloneAfter && span(others, 'machine') < Math.min(nodesForPuts, span([...others, ...targets], 'machine'))) {
     return 'one machine would be left, too few to store anything'
   }
   const voters = meta.filter(({ role }) => role !== 'learner')

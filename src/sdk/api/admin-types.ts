@@ -196,6 +196,8 @@ export interface ClusterStatus {
   readonly notices: ClusterStatus['codes']
   /** Number of arbitrary nodes that can fail now without data loss. */
   readonly canLose: number
+  /** True in a cluster of two servers and a witness. Puts then go on while either server is away. */
+  readonly mayWriteAlone?: boolean
   /** The disks, machines and zones that can fail now. Null when there is no leader, or it runs an older version. */
   readonly tolerance: FailureTolerance | null
   readonly clusterId: string

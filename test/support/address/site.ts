@@ -1,4 +1,4 @@
-/** Three default servers with the unit `holdfast-address`, and a client, on one switch of namespaces. */
+/** Two or three default servers with the unit `holdfast-address`, and a client, on one switch of namespaces. */
 
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -55,6 +55,11 @@ export class Server {
     )
   }
 
+  /** The standard output of a command that must succeed. */
+  ok(args: string): Promise<string> {
+    return this.machine.run(`'${process.execPath}' '${cliPath}' ${args} --dir '${this.dir}'`)
+  }
+
   async status(): Promise<ClusterStatus> {
     return JSON.parse((await this.cli('status --json')).replace(/exit code \d+\n$/, '')) as ClusterStatus
   }
@@ -72,20 +77,30 @@ export class AddressSite {
   }
 
   /** The units do not run yet, and no address is set. */
-  async start(root: string): Promise<void> {
+  async start(root: string, servers = 3): Promise<void> {
     this.network = await Network.start()
     this.client = await this.network.add('client', [clientHost])
-    for (const [at, name] of ['alpha', 'beta', 'gamma'].entries()) {
+    for (const [at, name] of ['alpha', 'beta', 'gamma'].slice(0, servers).entries()) {
       const server = new Server(await this.network.add(name, [`10.74.0.${at + 1}`]), root)
       this.servers.push(server)
       await server.machine.run(`hostname ${name}`)
       const how = at === 0 ? ['--init'] : ['--join', '10.74.0.1', '--token-file', join(this.first.dir, 'join-token')]
-      await server.start(...how, '--disk', `${server.dir}-disk`)
+      await server.start(...how, '--disk', `${server.dir}-disk`, ...(servers === 2 ? [`${server.dir}-disk-2`] : []))
     }
     await this.first.cli('mb photos')
     const trust = `NODE_EXTRA_CA_CERTS=${readClusterFile(this.first.dir)!.security!.ca}`
     const command = ['env', trust, process.execPath, join(import.meta.dirname, 'load-program.js')]
     this.#load = this.client.spawn(command, ['ignore', 'pipe', 'pipe', 'ipc'])
+  }
+
+  /** `roundTripMs` is added between the witness and all others. It needs Python. */
+  async addWitness(root: string, roundTripMs: number): Promise<Server> {
+    const witness = new Server(await this.network.add('witness', ['10.74.0.3']), root)
+    await this.network.delay(witness.machine, roundTripMs / 2)
+    await witness.machine.run('hostname witness')
+    witness.machine.write('/run/token', await this.first.ok('token create --role witness'), 0o600)
+    await witness.start('--join', '10.74.0.1', '--token-file', '/run/token')
+    return witness
   }
 
   startUnits(): void {
@@ -98,13 +113,18 @@ export class AddressSite {
     return this.servers.filter((_, at) => has[at])
   }
 
-  /** Resolves to the holder, when the cluster is healthy and both other machines could take over. */
+  /** Resolves to the holder, when the cluster is healthy and all other servers could take over. */
   untilSettled(): Promise<Server> {
-    return until('one holder and two standbys', async () => {
+    return until('one holder and its standbys', async () => {
       const { verdict, endpoint, meta, codes } = await this.first.status()
       const holders = await this.holders()
       const hasQuorum = meta.filter(({ role, reachable }) => reachable && role !== 'learner').length === 3
-      if (verdict === 'healthy' && hasQuorum && endpoint?.standbys.length === 2 && holders.length === 1)
+      if (
+        verdict === 'healthy' &&
+        hasQuorum &&
+        endpoint?.standbys.length === this.servers.length - 1 &&
+        holders.length === 1
+      )
         return holders[0]
       await new Promise((resolve) => setTimeout(resolve, 1000))
       throw new Error(JSON.stringify({ codes, endpoint }))

@@ -119,6 +119,7 @@ export class Machine {
 export class Network {
   readonly machines: Machine[] = []
   readonly #switch: Machine
+  readonly #delayed = new Set<Machine>()
 
   private constructor(machine: Machine) {
     this.#switch = machine
@@ -132,6 +133,11 @@ export class Network {
 
   #portOf(machine: Machine): string {
     return `port${this.machines.indexOf(machine)}`
+  }
+
+  /** The frames of a delayed machine reach the switch through a further pair of interfaces. */
+  #bridgedPortOf(machine: Machine): string {
+    return `${this.#portOf(machine)}${this.#delayed.has(machine) ? 'b' : ''}`
   }
 
   /** Starts a machine whose eth0 has these addresses in a /24. */
@@ -149,7 +155,9 @@ export class Network {
 
   /** The packets of a machine that is unplugged are dropped. Its own link stays up. */
   async plug(machine: Machine, state: 'in' | 'out'): Promise<void> {
-    await this.#switch.run(`ip link set ${this.#portOf(machine)} ${state === 'in' ? 'master switch' : 'nomaster'}`)
+    await this.#switch.run(
+      `ip link set ${this.#bridgedPortOf(machine)} ${state === 'in' ? 'master switch' : 'nomaster'}`,
+    )
   }
 
   /** Limits a machine's link in both directions. 0 removes the limit. */
@@ -167,6 +175,7 @@ export class Network {
     )
     const script = resolve('test/support/address/delay.py')
     await this.plug(machine, 'out')
+    this.#delayed.add(machine)
     const { child } = this.#switch.spawn(['nice', '-n', '-10', 'python3', script, port, `${port}a`, String(ms)])
     await once(child.stdout!, 'data')
   }
@@ -180,7 +189,7 @@ export class Network {
   /** Isolated machines reach all others, but not each other. */
   async isolate(machines: readonly Machine[], state: 'on' | 'off'): Promise<void> {
     await this.#switch.run(
-      machines.map((one) => `bridge link set dev ${this.#portOf(one)} isolated ${state}`).join(';'),
+      machines.map((one) => `bridge link set dev ${this.#bridgedPortOf(one)} isolated ${state}`).join(';'),
     )
   }
 

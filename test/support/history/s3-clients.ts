@@ -20,9 +20,11 @@ const refusedPauseMs = 100
 /** `refused`: the request had no effect. `unknown`: it may take effect at any later time. */
 type Answer = RawReply | 'refused' | 'unknown'
 
+export type Gateway = Pick<TestMachine, 'name' | 's3Client'>
+
 interface Client {
   readonly name: string
-  readonly machine: TestMachine
+  readonly machine: Gateway
   readonly send: (request: RawRequest) => Promise<RawReply>
 }
 
@@ -36,12 +38,12 @@ export class S3HistoryClients {
   readonly #loops: Promise<unknown>
   readonly #open = new Map<string, number>()
   readonly #seen = new Map<string, string>()
-  readonly #acknowledged = new Map<TestMachine, number>()
+  readonly #acknowledged = new Map<Gateway, number>()
   #values = 0
   #isStopped = false
 
   /** Starts two clients for each machine. */
-  constructor(machines: readonly TestMachine[], bucket: string, seed: number) {
+  constructor(machines: readonly Gateway[], bucket: string, seed: number) {
     this.#bucket = bucket
     const loops = machines.flatMap((machine) =>
       [1, 2].map((number) => this.#run({ name: `${machine.name}${number}`, machine, send: machine.s3Client() }, seed)),
@@ -51,7 +53,7 @@ export class S3HistoryClients {
   }
 
   /** The writes that this machine has acknowledged. */
-  writesOf(machine: TestMachine): number {
+  writesOf(machine: Gateway): number {
     return this.#acknowledged.get(machine) ?? 0
   }
 

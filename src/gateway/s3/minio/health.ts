@@ -53,14 +53,16 @@ function serves({ health, mode, disks }: StatusNode): boolean {
 }
 
 /** Full disks and damaged objects fail no probe while every node serves: a balancer would also stop reads and deletes. */
-function clusterProblem({ nodes, codes, chunks, tolerance }: ClusterStatus, probe: Probe): string | undefined {
+function clusterProblem(status: ClusterStatus, probe: Probe): string | undefined {
+  const { nodes, codes, chunks, tolerance, mayWriteAlone = false } = status
   const isWhole = nodes.length > 0 && nodes.every((node) => node.mode === 'decommissioned' || serves(node))
   const isForWrites = probe.name === 'cluster'
   const fails = isForWrites ? codes.some(({ code }) => code === 'PUTS_REFUSED') : chunks.lost > 0
   if (fails && !isWhole) return `too few storage nodes are up to ${isForWrites ? 'write' : 'read every object'}`
   if (!probe.isForMaintenance) return undefined
   const machines = new Set(nodes.filter(serves).map(({ machine }) => machine)).size
-  const hasSpare = (tolerance?.machines ?? 0) > 0 && (!isForWrites || machines > majority(copiesDefault))
+  const hasSpare =
+    (tolerance?.machines ?? 0) > 0 && (!isForWrites || mayWriteAlone || machines > majority(copiesDefault))
   return hasSpare ? undefined : 'the cluster cannot lose a machine'
 }
 

@@ -41,6 +41,7 @@ import { checkingChunks, checkingCodes } from './checking-status.ts'
 import { awaitedChunks, hasArchive, restoringCodes } from '../refill/status.ts'
 import type { LongWork } from '../work/long-work.ts'
 import type { AloneControl } from '../alone/alone-control.ts'
+import { mayWriteAlone } from '../alone/pair.ts'
 
 export type ControlStatus = Required<
   Pick<
@@ -58,7 +59,7 @@ export type ControlStatus = Required<
     | 'scrub'
   >
 > &
-  Pick<holdfast.v1.StatusReply.$Properties, 'space'>
+  Pick<holdfast.v1.StatusReply.$Properties, 'space' | 'mayWriteAlone'>
 
 export interface StatusSources {
   readonly topology: Topology
@@ -147,6 +148,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
       ...notices,
     ],
     canLose,
+    ...(mayWriteAlone(sources.topology) && { mayWriteAlone: true }),
     tolerance,
     ...(space && { space }),
     nodes: nodesStatus(context, sources),

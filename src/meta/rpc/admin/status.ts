@@ -36,6 +36,7 @@ export type ControlPart = Pick<
   | 'codes'
   | 'notices'
   | 'canLose'
+  | 'mayWriteAlone'
   | 'tolerance'
   | 'nodes'
   | 'chunks'

@@ -49,6 +49,8 @@ export interface ExtentFiles {
   readonly alignment: number
   /** How writes go to disk, for the log line at start and for benches. */
   readonly mode: 'direct' | 'buffered'
+  /** True if a write to written space needs no new block, and fewer flushes than one to preallocated space. */
+  readonly overwritesInPlace?: boolean | undefined
   list(): Promise<number[]>
   /**
    * Gives new files the names of cluster version 5, and durably renames the existing ones, or `countMax` of them. Returns

@@ -12,7 +12,7 @@ import type { ExtentFile, ExtentFiles, SyncedWrite } from '../../ports/extents.t
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory, hugeMemory } from './aligned-memory.ts'
 import { ExtentNames, extentNumberOf } from './extent-names.ts'
-import { inodeBallast, preallocate, punch, resizeBallast, showsHoles } from './file-space.ts'
+import { inodeBallast, overwritesInPlace, preallocate, punch, resizeBallast, showsHoles } from './file-space.ts'
 import { changeNames, makeDirectory, syncDirectory } from './files.ts'
 import { fileError, isFull, systemCode } from '../../model/disks/file-errors.ts'
 import { filesystemSpace } from './filesystem-space.ts'
@@ -354,6 +354,7 @@ export async function openExtentFiles(directory: string, { isSequential = false 
   return {
     alignment,
     mode: direct ? 'direct' : 'buffered',
+    overwritesInPlace: await overwritesInPlace(directory),
     arena,
     list: () => names.list(),
     upgradeNames: (countMax) =>

@@ -51,6 +51,16 @@ export function showsHoles(directory: string): Promise<boolean> {
   )
 }
 
+/** The types of ext4 and XFS. On a copy-on-write filesystem, only the first write to preallocated space needs no new block. */
+const inPlaceTypes = new Set([0xef53, 0x5846_5342])
+
+export function overwritesInPlace(directory: string): Promise<boolean> {
+  return statfs(directory).then(
+    ({ type }) => inPlaceTypes.has(type),
+    () => false,
+  )
+}
+
 /** One shell runs `fallocate` for all ranges: a shell starts a process at less cost than Node does. */
 const punchScript = `file=$1; shift
 while [ $# -gt 0 ]; do fallocate --punch-hole --offset "$1" --length "$2" -- "$file" || exit; shift 2; done`

@@ -90,6 +90,7 @@ export class SimExtentDisk {
     return {
       alignment: sectorBytes,
       mode: 'direct',
+      overwritesInPlace: true,
       list: async () => this.numbers,
       sizeOf: async (number) => this.#files.get(number)?.current.length,
       create: async (number, size) => {

@@ -238,7 +238,7 @@ async function assembleOver(
       clock: deps.clock,
       sum,
       packing: deps.extents.arena(groupHeadBytesMax),
-      zeroFill: new ZeroFill((bytes) => deps.extents.arena(bytes)),
+      zeroFill: new ZeroFill(deps.extents),
       salt: deps.entropy.bytes(8),
       idleMs: idleMs ?? idleMsDefault,
       earlyBytes: earlyBytes ?? earlyBytesDefault,

@@ -382,6 +382,7 @@ export class DiskJournal {
     return {
       alignment: sectorBytes,
       mode: 'buffered',
+      overwritesInPlace: true,
       list: async () => [...image.names.keys()].filter((name) => name > 0),
       sizeOf: async (number) => image.inodes.get(image.names.get(number) ?? -1)?.size,
       create: async (number, size) => {

@@ -407,6 +407,7 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
     ...(directScratch === undefined ? {} : { directScratch }),
     alignment: files.alignment,
     mode: files.mode,
+    overwritesInPlace: files.overwritesInPlace,
     arena: (size) => files.arena(size),
     list: () => look('list', () => files.list()),
     sizeOf,

@@ -5,6 +5,8 @@
  * Invariant: the zeros lie after the end of the log, and are never more than the small appends before them.
  */
 
+import type { ExtentFiles } from '../../../ports/extents.ts'
+
 /** The second flush matters little for a larger write. */
 const smallBytesMax = 32 * 1024
 const pieceBytes = 64 * 1024
@@ -12,27 +14,24 @@ const pieceBytes = 64 * 1024
 const aheadBytesMax = 1024 * 1024
 
 export class ZeroFill {
-  readonly #allocate: (bytes: number) => Uint8Array
-  #zeros: Uint8Array | undefined
+  /** Undefined on a filesystem where zeros would undo the preallocation. */
+  readonly #zeros: Uint8Array | undefined
   /** The small appends since the last large one. */
   #runBytes = 0
   /** The zeros that remain after the end of the log. */
   #aheadBytes = 0
 
-  /** `allocate` returns memory that is aligned for direct I/O. */
-  constructor(allocate: (bytes: number) => Uint8Array) {
-    this.#allocate = allocate
+  constructor(files: Pick<ExtentFiles, 'arena' | 'overwritesInPlace'>) {
+    this.#zeros = files.overwritesInPlace === true ? files.arena(pieceBytes).fill(0) : undefined
   }
 
   /** Call it for each batch. `roomBytes`: how many zeros may follow it. Returns the zeros to write with it. */
   after(batchBytes: number, roomBytes: number): Uint8Array[] {
     this.#runBytes = batchBytes > smallBytesMax ? 0 : this.#runBytes + batchBytes
     this.#aheadBytes -= batchBytes
-    if (this.#aheadBytes >= 0) return []
+    if (this.#aheadBytes >= 0 || this.#zeros === undefined) return []
     const count = Math.floor(Math.min(this.#runBytes, roomBytes, aheadBytesMax) / pieceBytes)
     this.#aheadBytes = count * pieceBytes
-    if (count === 0) return []
-    this.#zeros ??= this.#allocate(pieceBytes).fill(0)
     return Array<Uint8Array>(count).fill(this.#zeros)
   }
 }

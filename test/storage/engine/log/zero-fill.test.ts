@@ -8,7 +8,7 @@ import { content, DiskWorld, get, put } from '../../../support/disk/world.ts'
 
 const extentBytes = 4 << 20
 
-async function openCounted(world: DiskWorld) {
+async function openCounted(world: DiskWorld, overwritesInPlace = true) {
   const counts = { intoNewSpace: 0, bytes: 0 }
   const counted = (file: ExtentFile): ExtentFile => {
     let writtenEnd = 0
@@ -23,7 +23,11 @@ async function openCounted(world: DiskWorld) {
     return file
   }
   const { deps } = world
-  const extents = { ...deps.extents, open: async (number: number) => counted(await deps.extents.open(number)) }
+  const extents = {
+    ...deps.extents,
+    overwritesInPlace,
+    open: async (number: number) => counted(await deps.extents.open(number)),
+  }
   return { counts, disk: await openDisk({ ...deps, extents }, world.options) }
 }
 
@@ -44,6 +48,13 @@ describe('disk engine, zeros ahead of small appends', () => {
     const { disk, counts } = await openCounted(new DiskWorld(1, { extentBytes }))
     for (let id = 1; id <= 40; id++) await put(disk, id, content(id, id % 2 === 0 ? 4096 : 65_536))
     expect(counts.bytes).to.equal(20 * (8192 + 69_632))
+    await disk.close()
+  })
+
+  it('writes none on a copy-on-write filesystem', async () => {
+    const { disk, counts } = await openCounted(new DiskWorld(1, { extentBytes }), false)
+    for (let id = 1; id <= 40; id++) await put(disk, id, content(id, 4096))
+    expect(counts.bytes).to.equal(40 * 8192)
     await disk.close()
   })
 

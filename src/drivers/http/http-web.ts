@@ -102,7 +102,7 @@ function createHttps(
   answerPlainRequests(server, answerPlain)
   server.prependListener('connection', () => {
     const newest = certificate()
-    if (newest !== current) server.setSecureContext({ ...newest, ...tls })
+    if (newest !== current) server.setSecureContext({ ...newest, ...tls, ticketKeys: server.getTicketKeys() })
     current = newest
   })
   return server

@@ -70,6 +70,8 @@ const takeMs = 60_000
 const unansweredMax = 128
 /** Loading its code blocks a worker, so it may be silent this many times longer until it serves. */
 const startPatience = 4
+/** A worker that has not answered this many pulses gets no connection that another process could take. */
+const missedPulsesMax = 1
 
 function fork(hasNodes: boolean): Worker {
   const exec = fileURLToPath(new URL('worker-program.js', import.meta.url))
@@ -80,7 +82,8 @@ function fork(hasNodes: boolean): Worker {
   // The worker gets the settings and the log of a gateway, not those of this process.
   const log = logFileOf('gateway') ?? 'inherit'
   cluster.setupPrimary({ exec, args: [], execArgv: [...heapFlags], stdio: ['ignore', log, log, 'ipc'] })
-  return cluster.fork(nodeSettings('gateway', process.env))
+  // The disks of this process may need more threads than the limit on pids leaves for each worker.
+  return cluster.fork(nodeSettings('gateway', { ...process.env, UV_THREADPOOL_SIZE: undefined }))
 }
 
 export class WorkerProcess implements Receiver {
@@ -161,6 +164,11 @@ export class WorkerProcess implements Receiver {
 
   get takesConnections(): boolean {
     return this.phase === 'serving' && !this.#isGone
+  }
+
+  /** The latest pulse may still be on its way. */
+  get isSilent(): boolean {
+    return this.#silentPulses > missedPulsesMax || this.#silentPulses < 0
   }
 
   async ask(request: WorkerRequest, timeoutMs?: number, socket?: Socket): Promise<unknown> {

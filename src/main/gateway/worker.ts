@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { withTimeout } from '../../base/async/timeout.ts'
 import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
+import { logInBackground } from '../../drivers/telemetry/log-json.ts'
 import { freshMs } from '../../gateway/access/recent-values.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { asStoreError } from '../../model/errors.ts'
@@ -27,6 +28,7 @@ let parentHeardMs = performance.now()
 const changes = new Map<number, () => void>()
 let lastChange = 0
 let drainMs = 0
+let endBackgroundLog: (() => Promise<void>) | undefined
 let leaving: Promise<void> | undefined
 
 function isSupervised(): boolean {
@@ -81,7 +83,11 @@ function protectNodes(): void {
 }
 
 async function listen({ settings, worker, ticketKeys, isBesideNodes }: ListenRequest): Promise<void> {
-  if (isBesideNodes) protectNodes()
+  if (isBesideNodes) {
+    protectNodes()
+    // The log is on the drive of the nodes, whose stall would otherwise block all workers at once.
+    endBackgroundLog = logInBackground()
+  }
   drainMs = settings.drainMs
   const handed = { ticketKeys: Buffer.from(ticketKeys, 'hex') }
   const overrides = { isSupervised, onReadiness: sendState, limits, allMetrics, shareChange, handed }
@@ -90,7 +96,8 @@ async function listen({ settings, worker, ticketKeys, isBesideNodes }: ListenReq
 
 function exit(): void {
   // The callback comes when the earlier log lines have been written.
-  process.stderr.write('', () => process.exit(0))
+  const end = (): void => void process.stderr.write('', () => process.exit(0))
+  Promise.resolve(endBackgroundLog?.()).then(end, end)
 }
 
 async function obey(request: WorkerRequest, socket: Socket | undefined): Promise<unknown> {

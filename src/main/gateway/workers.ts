@@ -27,7 +27,9 @@ import { pulseMs, type WorkerParent, WorkerProcess } from './worker-process.ts'
 
 const restartBackoff = { firstMs: 1000, maxMs: 300_000 }
 /** The longest wait of a gateway that has fewer workers than it must. */
-const restartMaxMs = 10_000
+const restartMaxMs = 1000
+/** A further worker that has not reached the cluster by then ends, so that it blocks no later change. */
+const readyMs = 60_000
 /** A worker that ran this long starts the backoff again. */
 const steadyMs = 10_000
 /** A worker that leaves this many pulses unanswered hangs. A count does not grow while this process is paused too. */
@@ -46,7 +48,7 @@ class Workers implements Serving, WorkerParent {
   readonly #ticketKeys = randomBytes(48)
   readonly #backoff = new Backoff(restartBackoff)
   readonly #all = new Set<WorkerProcess>()
-  readonly #shared = new SharedPort({ current: () => this.#serving(), fallback: (socket) => this.#fallback(socket) })
+  readonly #shared = new SharedPort({ current: () => this.#receivers(), fallback: (socket) => this.#fallback(socket) })
   /** Serves in this process. */
   #own: OwnServing | undefined
   #pulses: NodeJS.Timeout | undefined
@@ -92,6 +94,12 @@ class Workers implements Serving, WorkerParent {
     return [...this.#all].filter((worker) => worker.takesConnections)
   }
 
+  /** A worker that may hang is used only if nothing else could serve. */
+  #receivers(): WorkerProcess[] {
+    const answering = this.#serving().filter(({ isSilent }) => !isSilent)
+    return answering.length > 0 || this.#own !== undefined ? answering : this.#serving()
+  }
+
   #fallback(socket: Socket): boolean {
     if (this.#own !== undefined) this.#own.accept(socket)
     // A client should try another gateway, unless a worker is about to start.
@@ -128,6 +136,7 @@ class Workers implements Serving, WorkerParent {
       if (worker.phase === 'draining' && worker.load?.connections === 0) this.#dismiss(worker).catch(() => undefined)
     }
     this.#wasChecked = false
+    this.#shared.dispatch()
     const ownLoad = this.#own?.load()
     if (this.#phase !== 'running' || this.#in('starting').length > 0) return this.#replace()
     const serving = this.#serving()
@@ -186,7 +195,7 @@ class Workers implements Serving, WorkerParent {
     const worker = this.#add()
     try {
       await this.#listen(worker, isRequired)
-      await worker.ask({ kind: 'ready', waitMs: undefined })
+      await worker.ask({ kind: 'ready', waitMs: undefined }, isRequired ? undefined : readyMs)
       if (!isRequired) this.#use(worker)
     } catch (error) {
       if (worker.isGone) return
@@ -236,7 +245,10 @@ class Workers implements Serving, WorkerParent {
     if (this.hasNodes) this.#endedMetrics = sumMetrics(this.#endedMetrics, [worker.lastMetrics], [])
     const nowMs = performance.now()
     const isSteady = worker.phase !== 'starting' && nowMs - worker.startMs >= steadyMs
-    if (isSteady) this.#backoff.reset()
+    if (isSteady) {
+      this.#backoff.reset()
+      this.#pause = { ...this.#pause, forMs: 0 }
+    }
     if (this.#phase === 'running' && worker.phase !== 'leaving') {
       const fields = { worker: worker.number, how: worker.failure ?? how }
       if (worker.phase === 'starting') this.#log.warn('a worker of the s3 gateway did not start', fields)

@@ -1,6 +1,6 @@
 /** Gateway workers that follow the load, when they fail and in the layout with separate processes. */
 
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { globalAgent } from 'node:https'
 import { expect } from 'chai'
 import { workersOf } from '../../../bench/lib/usage.ts'
@@ -27,7 +27,7 @@ describe('long: gateway workers that follow the load', () => {
 
   afterEach(() => globalAgent.destroy())
 
-  it('leave a single process serving if they cannot start or die, and do not outlive it', async () => {
+  it('leave a single process serving if they cannot start, die or hang, and do not outlive it', async () => {
     const a = machine('a')
     const [fault, preload] = [machine.path('fault'), machine.path('fault.cjs')]
     writeFileSync(fault, '')
@@ -51,6 +51,18 @@ describe('long: gateway workers that follow the load', () => {
     // These connections reach the port before the server knows of the deaths.
     const replies = await Promise.all([1, 2, 3, 4].map(() => a.s3('PUT', '/bench/after', 'text')))
     expect(replies.map(({ status }) => status)).to.eql([200, 200, 200, 200])
+
+    await grow(a)
+    const hung = workers(a)
+    expect(hung.map((pid) => readdirSync(`/proc/${pid}/task`).length).filter((threads) => threads > 32)).to.eql([])
+    globalAgent.destroy()
+    for (const pid of hung) process.kill(pid, 'SIGSTOP')
+    // Each worker holds up one connection until it is killed.
+    const puts = [1, 2, 3].map(() => a.s3('PUT', '/bench/beside', 'text'))
+    expect((await Promise.race(puts)).status).to.equal(200)
+    expect(timesOf(a, 'hangs and is killed')).to.eql([])
+    for (const pid of hung) process.kill(pid, 'SIGCONT')
+    await Promise.all(puts)
 
     await grow(a)
     const last = workers(a)
@@ -92,5 +104,19 @@ describe('long: gateway workers that follow the load', () => {
     expect(readFileSync(`${c.dir}/logs/meta.log`, 'utf8'))
       .to.include('gateway is up')
       .and.not.match(/gateway (left|is down)/)
+  })
+
+  it('replace the only worker within seconds, however often it dies', async () => {
+    const d = machine('d')
+    await d.start(['--init'], growthVariables)
+    let waitedMs = 0
+    for (let round = 0; round < 5; round++) {
+      const [only] = workers(d)
+      const startMs = performance.now()
+      process.kill(only!, 'SIGKILL')
+      await until('another worker starts', () => workers(d).some((pid) => pid !== only))
+      waitedMs = performance.now() - startMs
+    }
+    expect(waitedMs, 'a wait that had doubled').to.be.below(8000)
   })
 })

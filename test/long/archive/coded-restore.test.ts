@@ -94,6 +94,13 @@ describe('long: a coded bucket in a restore from the archive', () => {
     const first = machine('a')
     await restore(first, ...disksOf(first, 2), '--refill', 'later')
     await joinTwo()
+    // A stripe needs all six disks. Before the last has reported, a chunk gets replicas.
+    await first.withStore((store) =>
+      until('all disks have reported', async () => {
+        const disks = (await store.admin.status()).nodes.flatMap((node) => (node.health === 'up' ? node.disks : []))
+        return disks.filter(({ heard, reconciled }) => heard && reconciled).length === 6
+      }),
+    )
     await first.ok('archive resume --name source')
     await until('all chunks are refilled', async () => !(await first.cli('status')).stdout.includes('CHUNKS_RESTORING'))
     await expectStripes(first)

@@ -1,10 +1,11 @@
 /**
  * How soon `holdfast server` serves, and what its single process takes, against MinIO with one drive.
  *
- * Usage: npm run bench -- server [--part three,single] [--rounds 5] [--seconds 30]
+ * Usage: npm run bench -- server [--part three,single,witness] [--rounds 5] [--seconds 30]
  * Each measurement has a new store, alone on the machine. bench/README.md describes the method.
  */
 
+import { readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -13,7 +14,7 @@ import { connect } from '../src/main/index.ts'
 import { idleAfterSeconds } from './footprint/parts.ts'
 import { circumstances, median, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
 import { alone, runInScratch } from './lib/processes.ts'
-import { type Started, startMachine } from './lib/server-machine.ts'
+import { type Started, startMachine, startWitness } from './lib/server-machine.ts'
 import { diskTaken, familyOf, idleOf } from './lib/usage.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 import { freePorts } from './peers/daemons.ts'
@@ -24,6 +25,8 @@ import { bucketPath, Client, newObject } from './s3/client.ts'
 type Figures = Record<string, number>
 
 const objectMiB = 1024
+/** A process releases the memory of its start within this time. */
+const witnessSettlesMs = 60_000
 const { values } = parseArgs({
   options: {
     part: { type: 'string', default: 'three,single' },
@@ -31,7 +34,7 @@ const { values } = parseArgs({
     seconds: { type: 'string', default: '30' },
   },
 })
-const parts = wordsOf('--part', values.part, ['three', 'single'] as const)
+const parts = wordsOf('--part', values.part, ['three', 'single', 'witness'] as const)
 const rounds = countOf('--rounds', values.rounds)
 const seconds = countOf('--seconds', values.seconds)
 
@@ -64,6 +67,35 @@ async function measureThree(root: string): Promise<Figures> {
     'three machines: first put, s': (putMs - startMs) / 1000,
     'three machines: healthy with three members, s': (nowMs() - startMs) / 1000,
   }
+}
+
+async function measureWitness(root: string): Promise<Figures> {
+  const [port = 0] = await freePorts(1)
+  const joining = (token: string): string[] => ['--join', `127.0.46.1:${port}`, '--token-file', token]
+  await startMachine(root, 1, port, ['--init'])
+  const second = await startMachine(root, 2, port, joining(join(root, 'm1', 'join-token')))
+  const store = await connect({ dir: join(root, 'm1') })
+  writeFileSync(join(root, 'token'), (await store.admin.tokens.create({ role: 'witness' })).token)
+  await store.close()
+  const pid = await startWitness(root, 3, port, joining(join(root, 'token')))
+  await firstPut(second)
+  await pause(witnessSettlesMs)
+  const { cpuPercent, rssMiB, pssMiB } = await idleOf(familyOf(pid), seconds)
+  return {
+    'witness: idle CPU, % of a core': cpuPercent,
+    'witness: idle RSS, MiB': rssMiB,
+    'witness: idle PSS, MiB': pssMiB,
+    'witness: idle memory with shared pages once, MiB': residentOnceMiB(familyOf(pid)),
+  }
+}
+
+/** RSS counts the pages of Node.js itself in each process, and PSS shares them with the servers of this host. */
+function residentOnceMiB(pids: readonly number[]): number {
+  const field = (name: string): number[] =>
+    pids.map((pid) =>
+      Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]),
+    )
+  return (field('RssAnon').reduce((sum, kib) => sum + kib) + Math.max(...field('RssFile'))) / 1024
 }
 
 async function measureSingle(
@@ -102,6 +134,7 @@ await runInScratch(tmpdir(), async (scratch) => {
   }
   for (let round = 1; round <= rounds; round++) {
     if (parts.has('three')) await turn('holdfast', measureThree)
+    if (parts.has('witness')) await turn('holdfast', measureWitness)
     for (const [store, start] of parts.has('single') ? Object.entries(singles) : []) {
       await turn(store, (root) => measureSingle(start, root, round === rounds))
     }

@@ -8,6 +8,23 @@ import { binPath, stopAtEnd } from './processes.ts'
 
 export type Started = Pick<S3Store, 'endpoints' | 'accessKeyId' | 'secretAccessKey' | 'pids'>
 
+/** Joins a witness as machine `number`, and resolves to the pid of its supervisor when it is a member. */
+export async function startWitness(
+  root: string,
+  number: number,
+  port: number,
+  joining: readonly string[],
+): Promise<number> {
+  const [daemons, dir] = [new Daemons(root, {}), join(root, 'witness')]
+  const place = ['--data', dir, '--machine', 'witness', '--listen', `127.0.46.${number}`, '--port', String(port)]
+  stopAtEnd(() => daemons.stop('SIGTERM'))
+  daemons.start('witness', binPath, ['server', ...place, ...joining])
+  return await daemons.until('the witness is a member', async () => {
+    const file = readClusterFile(dir)
+    return (file?.witness?.state === 'member' && file.pid) || false
+  })
+}
+
 /** Starts machine `number` on a loopback address of its own, and waits until it is ready. */
 export async function startMachine(
   root: string,

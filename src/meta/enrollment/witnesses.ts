@@ -10,7 +10,7 @@ type Points = Pick<MetaPoints, 'machines' | 'node'>
 
 const roundTripMsMax = 50
 /** The shortest of several round trips counts, because a busy host or a handshake lengthens single ones. */
-const samplesKept = 5
+const samplesKept = 3
 
 /** Empty if the witness votes, or is about to. */
 function spareReasonOf(machines: readonly MachineRecord[], witness: MachineRecord): string {

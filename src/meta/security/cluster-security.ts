@@ -1,8 +1,8 @@
 /**
  * Keeps a meta node in step with the cluster's recorded security mode and revoked certificates.
  *
- * A full member reads both from its state. A witness has none, so the leader sends them with a Hello every second. The
- * replies tell the leader the mode, the certificate expiry and the anonymous callers of each member.
+ * A full member reads both from its state. A witness has none, so the leader sends them with a Hello, within a second of
+ * each change. The replies tell the leader the mode, the certificate expiry and the anonymous callers of each member.
  */
 
 import { untilNextPeriod } from '../../base/delay/period.ts'
@@ -54,6 +54,8 @@ export class ClusterSecurity {
   readonly #guard: NodeGuard | undefined
   /** On the leader: the latest reports of the other members. */
   #reports: ReadonlyMap<NodeId, MetaReport> = new Map()
+  /** On the leader: the record that each witness has taken in the last poll, as JSON. */
+  readonly #taken = new Map<NodeId, string>()
   /** On a witness: the latest record from a leader. */
   #received: holdfast.v1.SecurityRecord | undefined
   /** The value last given to `setRecorded`. */
@@ -155,7 +157,8 @@ export class ClusterSecurity {
     if (control.current === undefined || ++this.#ticksSincePoll >= pollTicks) return true
     return replicator.status().peers.some(({ id, role, reachable }) => {
       // The poll is how a witness learns of revocations.
-      const needsRecord = role === 'witness' && this.#guard !== undefined
+      const needsRecord =
+        role === 'witness' && this.#guard !== undefined && this.#taken.get(id) !== JSON.stringify(this.#record())
       return id !== this.#config.id && (needsRecord || !reachable || !this.#reports.has(id))
     })
   }
@@ -231,7 +234,8 @@ export class ClusterSecurity {
     const { replicator } = this.#parts
     // The guard has checked that the certificate is that of `from`.
     const isLeader = request.from === replicator.status().leader && request.clusterId === replicator.clusterId()
-    if (this.#config.witness && isLeader && context.tls?.node !== undefined) {
+    const tookRecord = this.#config.witness && isLeader && context.tls?.node !== undefined
+    if (tookRecord) {
       this.#received = request.security
       if (this.#env.security !== undefined) this.#changed(this.#env.security)
     }
@@ -241,15 +245,21 @@ export class ClusterSecurity {
       certificates: [...(report.certificates ?? [])],
       anonymous: [...report.anonymous],
       wallMs: this.#env.clock.wallMs(),
+      tookRecord,
     }
+  }
+
+  #record(): holdfast.v1.SecurityRecord.$Properties {
+    const revoked = this.#parts.machine.points.revocations().filter(({ role }) => role === 'meta')
+    return { required: this.#isRecorded(), revoked }
   }
 
   async #poll(): Promise<void> {
     this.#ticksSincePoll = 0
-    const { machine, replicator } = this.#parts
+    const { replicator } = this.#parts
     const peers = replicator.status().peers.filter(({ id }) => id !== this.#config.id)
-    const revoked = machine.points.revocations().filter(({ role }) => role === 'meta')
-    const security = { required: this.#isRecorded(), revoked }
+    const security = this.#record()
+    this.#taken.clear()
     const request = { from: this.#config.id, clusterId: replicator.clusterId() ?? '', security }
     const reports = await Promise.all(peers.map(({ id }) => this.#ask(id, request)))
     this.#reports = new Map(reports.flat())
@@ -264,6 +274,7 @@ export class ClusterSecurity {
     })
     const reply = await call.catch(() => undefined)
     if (reply?.node !== id) return []
+    if (reply.security?.tookRecord === true) this.#taken.set(id, JSON.stringify(request.security))
     this.#parts.answered?.(id, clock.monotonicMs() - askedMs)
     // A node of an older release sends no report, and has no other mode than `off`.
     if (!reply.security)

@@ -3,7 +3,12 @@
 import type { Command } from 'commander'
 import { quoted } from '../../drills/schedule.ts'
 import { defaultPorts, hostOf } from '../../model/address.ts'
-import { enrollmentLimits, type MachineRole, machineRoles } from '../../model/enrollment/machines.ts'
+import {
+  enrollmentLimits,
+  type MachineRole,
+  machineRoles,
+  witnessMachineVersion,
+} from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
@@ -59,7 +64,19 @@ const powers: Readonly<Record<MachineRole, string>> = {
   witness: 'A witness token admits machines that vote beside two servers, and get no data: keep it secret.',
 }
 
+/** A leader of an older release would only say that it does not know the role. */
+async function checkWitnessVersion({ store, limits }: Run): Promise<void> {
+  const version = (await store.admin.status(limits).catch(() => undefined))?.clusterVersion || witnessMachineVersion
+  if (version >= witnessMachineVersion) return
+  const problem = `a witness needs cluster version ${witnessMachineVersion}, and this cluster runs ${version}`
+  throw new StoreError(
+    'INCOMPATIBLE_VERSION',
+    `${problem}: install this release on all machines, then run "holdfast upgrade"`,
+  )
+}
+
 async function create(run: Run, flags: CommonOptions, options: CreateTokenOptions): Promise<void> {
+  if (options.role === 'witness') await checkWitnessVersion(run)
   const created = await run.store.admin.tokens.create({ ...options, ...run.limits })
   run.result({ ...created, role: options.role }, created.token)
   // The token exists, so no failure here may fail the command.

@@ -73,9 +73,16 @@ export class MemberSearch {
 
   /** Where to ask for the leader, the likeliest first. */
   get addresses(): string[] {
-    const { member, members } = this.#assignment()
+    const { role, member, members } = this.#assignment()
     const recorded = members.map(({ address }) => address)
-    return [...new Set([...(member ? [this.#own] : []), ...this.#found, ...recorded, ...this.#options.seeds])]
+    return [
+      ...new Set([
+        ...(member && role !== 'witness' ? [this.#own] : []),
+        ...this.#found,
+        ...recorded,
+        ...this.#options.seeds,
+      ]),
+    ]
   }
 
   /** Without the addresses that the search has found silent, once it has found a meta node. */

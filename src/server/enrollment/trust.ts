@@ -33,6 +33,8 @@ export async function findAuthority(
     const advice = 'check --join, or create a token on that cluster'
     throw new StoreError('WRONG_CLUSTER', `the token belongs to another cluster than ${address}: ${advice}`)
   }
+  if (leaf.role === 'witness')
+    throw new StoreError('USAGE', `${address} is a witness: give --join the address of a server`)
   if (leaf.role !== 'meta') throw new StoreError('USAGE', `${address} is not a meta node: ${nameMember}`)
   await waitForClock(clock, leaf.notBeforeMs, signal)
   return { ca: ca.pem, address: certifiedAddress(leaf, splitAddress(address)) }

@@ -39,3 +39,11 @@ export function witnessNotes({ name, spareReason, sharesHostWith }: Assignment):
 export function awaitsVote({ role, member, spareReason }: Assignment): boolean {
   return role === 'witness' && member?.state !== 'member' && spareReason === undefined
 }
+
+/** The cluster no longer knows the role of a removed machine, so its refusal speaks of disks. */
+export function asSeenBy({ role, name }: Assignment, error: StoreError): StoreError {
+  const { code, details } = error
+  if (role !== 'witness' || details.reason !== 'machine-removed') return error
+  const message = `witness ${name} was removed from the cluster. To join again, it needs an empty data directory`
+  return new StoreError(code, message, { details, outcome: 'definite' })
+}

@@ -25,7 +25,7 @@ import type {
   Reports,
   Services,
 } from './ports.ts'
-import { awaitsVote, witnessNotes } from '../member/witness.ts'
+import { asSeenBy, awaitsVote, witnessNotes } from '../member/witness.ts'
 import type { MachineReleases } from '../releases/machine-releases.ts'
 import type { EndpointReport } from '../../model/endpoint/setting.ts'
 
@@ -155,7 +155,7 @@ export class Machine {
 
   #fail(error: unknown): void {
     if (this.#stopping.signal.aborted) return
-    this.#failure = asStoreError(error, 'run the server')
+    this.#failure = asSeenBy(this.#assignment, asStoreError(error, 'run the server'))
     this.#stopping.abort()
   }
 

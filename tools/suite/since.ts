@@ -19,9 +19,9 @@ function row(tests: string, simulated: readonly Scenario[] = [], others: readonl
   return { tests: [...(tests.match(/\S+/g) ?? []).map((name) => `long/${name}`), ...others], scenarios: simulated }
 }
 
-const metadata = 'ageing metadata meta-damage stale-metadata backups restore lost-replies slow-hosts'
+const metadata = 'ageing metadata meta-damage stale-metadata backups restore lost-replies slow-hosts witness'
 const data = 'ageing engine disks repair erasure space undo'
-const servers = 'ageing server start replacement tasks first-year upgrades/roll'
+const servers = 'ageing server start replacement tasks first-year upgrades/roll witness'
 
 /** By source folder or file. The row of the innermost folder applies. */
 export const rows: Readonly<Record<string, Row>> = {
@@ -79,7 +79,7 @@ export const rows: Readonly<Record<string, Row>> = {
   'src/server/address': row('address endpoint/address-setting'),
   'src/server/alerts': row('alerts', ['alerts']),
   'src/server/disks': row('disks start replacement', ['recovery', 'claims']),
-  'src/server/enrollment': row('enrollment security'),
+  'src/server/enrollment': row('enrollment security witness'),
   'src/server/releases': row('upgrades', ['roll']),
   'src/server/volumes': row('volumes'),
   'src/sim': row('', scenarios),

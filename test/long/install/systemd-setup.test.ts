@@ -120,3 +120,28 @@ requires(...siteRequirements()).describe('holdfast server --systemd', () => {
     await fails(`echo ${token} | ${join} --token-file -`, /another cluster than the token/, 2)
   })
 })
+
+requires(...siteRequirements()).describe('holdfast server --systemd on a witness', () => {
+  let site: Site
+
+  before(async () => {
+    site = await Site.start(3, () => ['/disks/a'])
+  })
+  after(() => site.stop())
+
+  it('joins with one command, refuses a disk, and shows its state', async () => {
+    const [first, second, witness] = [site.machine(1), site.machine(2), site.machine(3)]
+    await first.run(`${server} --init --disk /disks/a`)
+    const joinAs = async (role: string): Promise<string> =>
+      `echo ${(await first.run(`sudo holdfast token create --role ${role}`)).trim()} | ${server} --join 10.0.0.1`
+    await second.run(`${await joinAs('server')} --disk /disks/a`)
+    const join = await joinAs('witness')
+    expect((await witness.attempt(`${join} --disk /disks/a`)).stderr).to.include('leave out --disk')
+    expect(await witness.run('stat -c %U /disks/a')).to.equal('root\n')
+    expect(await witness.run(`${join} 2>&1`))
+      .to.include('is a meta member')
+      .and.not.match(/runs on the host|disks were not checked|address set/)
+    expect(await witness.run(join)).to.include('was not restarted')
+    expect(await witness.run('sudo holdfast status')).to.include('votes, and hears the leader')
+  })
+})

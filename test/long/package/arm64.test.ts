@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -11,8 +11,10 @@ import { commandOn } from '../../../tools/package/architecture.ts'
 import { filesBelow } from '../../../tools/package/files.ts'
 import { releaseVersion } from '../../../tools/package/tree.ts'
 import { withServer } from '../../support/package/temporary-server.ts'
-import { portForUp } from '../../support/processes.ts'
+import { portForUp, spawnProgram, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
+import { testMachines, untilReady } from '../../support/server/machines.ts'
+import { untilWitness, witnessToken } from '../../support/server/witness.ts'
 
 const run = promisify(execFile)
 const elfAarch64 = 0xb7
@@ -71,5 +73,25 @@ requires('dpkg-deb', 'qemu-aarch64', { amd64: process.arch === 'x64' }).describe
     await emulated(withServer(`--port ${port}`, 'holdfast get photos/a received'))
     expect(readFileSync(join(out, 'received')).equals(content)).to.equal(true)
     expect(await caches()).to.include.members(shipped)
+  })
+
+  describe('beside two servers for amd64', () => {
+    const machine = testMachines()
+
+    it('runs a witness that keeps the quorum', async () => {
+      const [a, b, witness] = [machine('a'), machine('b'), machine('pi')]
+      await a.start(['--init'])
+      await b.start(a.joinFlags())
+      const place = ['--data', witness.dir, '--machine', 'pi', '--listen', witness.host, '--port', String(witness.port)]
+      const words = ['server', ...place, ...a.joinFlags(await witnessToken(a))]
+      const env = { PATH: `${tree}/bin:${tree}/node/bin:/usr/bin:/bin` }
+      await untilReady(witness.adopt(spawnProgram(...commandOn('arm64', `${tree}/bin/holdfast`, words), { env })))
+      await untilWitness(a, 'pi')
+      expect(readlinkSync(`/proc/${witness.file.witness?.pid}/exe`)).to.include('aarch64')
+      await a.kill()
+      await until('the other server writes', () => b.ok('mb alone'))
+      expect((await b.s3('PUT', '/alone/a', 'text')).status).to.equal(200)
+      expect(await emulated(`holdfast status --dir ${witness.dir}`)).to.include('votes, and hears the leader')
+    })
   })
 })

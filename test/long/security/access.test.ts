@@ -12,7 +12,7 @@ import { nodeFiles, readAuthority } from '../../../src/main/certs/directory.ts'
 import { createNodeEnv } from '../../../src/main/compose.ts'
 import type { Store } from '../../../src/main/index.ts'
 import { limits } from '../../../src/model/limits.ts'
-import type { Credentials, NodeRole } from '../../../src/model/access/security.ts'
+import type { CertificateRole, Credentials } from '../../../src/model/access/security.ts'
 import type { NetClient } from '../../../src/ports/net.ts'
 import { createClient } from '../../../src/sdk/client.ts'
 import { metaCalls, metaMethods } from '../../../src/wire/methods.ts'
@@ -75,7 +75,7 @@ describe('real processes: permissions', function () {
     return { accessKeyId, secretAccessKey }
   }
 
-  async function certified(role: NodeRole, node: string, validity: TestRequest = {}): Promise<NetClient> {
+  async function certified(role: CertificateRole, node: string, validity: TestRequest = {}): Promise<NetClient> {
     const issued = await issueCertificate(await readAuthority(cluster.certificates), {
       role,
       node,

@@ -17,7 +17,7 @@ export const rpcs: ReadonlyMap<string, AnyMethod> = new Map(
 
 const policies = ['admin', 'operator', 'monitor', 'readwrite', 'readonly', 'writeonly'] as const
 export const users = [...policies, 'no policy'] as const
-export const nodes = ['meta', 'storage', 'gateway'] as const
+export const nodes = ['meta', 'storage', 'gateway', 'witness'] as const
 export const badKeys = ['wrong key', 'expired key', 'revoked key'] as const
 export const badCertificates = ['wrong CA', 'expired certificate', 'revoked certificate'] as const
 export const callerKinds = [...users, ...nodes, ...badKeys, ...badCertificates, 'none', 'plain text'] as const
@@ -275,9 +275,14 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/DirectRescue': [[admins, { step: 'request', machine: 'one' }]],
   'Meta/Backup': [[admins, {}]],
 
-  'Raft/Messages': [[['meta'], (from) => ({ from })]],
+  // test/meta/peers/transport.test.ts checks which messages a witness may send.
+  'Raft/Messages': [[['meta', 'witness'], (from) => ({ from })]],
   'Raft/Snapshot': [[['meta'], (from) => ({ from })]],
-  'Raft/Hello': [[['meta'], (from) => ({ from })]],
+  'Raft/Hello': [
+    [['meta', 'witness'], (from) => ({ from })],
+    [['meta'], (from) => ({ from, admits: true })],
+    [['meta'], (from) => ({ from, security: { required: true } })],
+  ],
   'Raft/Form': [[['meta'], (from) => ({ from })]],
   'Raft/RequestSurvey': [[['meta'], (from) => ({ from })]],
   'Raft/Survey': [[['meta'], (from) => ({ from })]],

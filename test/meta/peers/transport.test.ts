@@ -35,6 +35,8 @@ class End {
   marks: DatedMark[] = []
   leaderLastIndex: number | undefined
   version = 2
+  /** Its callers have the certificate of a witness. */
+  hearsWitness = false
   /** Incarnations of the members as this end knows them. */
   members: Record<string, string> = { a: id(1), b: id(2) }
   addresses: Record<string, string[]> = { a: ['a:1'], b: ['b:1'] }
@@ -75,7 +77,8 @@ class End {
       onLost: (peer) => this.lost.push(peer),
       onCheckpoint: (peer, checkpoint) => this.checkpoints.push([peer, checkpoint]),
     })
-    net.listen(this.process, [`${name}:1`]).stream(raftMethods.messages, (stream) => this.transport.accept(stream))
+    const server = net.listen(this.process, [`${name}:1`])
+    server.stream(raftMethods.messages, (stream) => this.transport.accept(stream, this.hearsWitness))
   }
 }
 
@@ -127,6 +130,40 @@ describe('raft transport', () => {
     await pair.send(heartbeat)
     // A checkpoint is sent once.
     expect(pair.b.checkpoints).to.deep.equal([['a', { index: 512, digest: 77 }]])
+  })
+
+  it('takes only replies from the certificate of a witness (security rule 13)', async () => {
+    const sent = async (prepare: (end: End) => void, ...messages: Message[]): Promise<End> => {
+      const pair = new Pair()
+      pair.b.hearsWitness = true
+      prepare(pair.a)
+      await pair.send(...messages)
+      return pair.b
+    }
+    const stored: Message = {
+      ...to,
+      kind: 'appendReply',
+      session: 1,
+      accepted: true,
+      index: 1,
+      hintIndex: 0,
+      hintTerm: 0,
+    }
+    expect((await sent(() => {}, grant, answer, stored)).messages).to.have.length(3)
+    const requests: Message[] = [
+      vote,
+      { ...vote, pre: true } as Message,
+      heartbeat,
+      { ...to, kind: 'append', session: 1, prevIndex: 0, prevTerm: 0, commit: 0, entries: [] },
+      { ...to, kind: 'timeoutNow', lastIndex: 1, lastTerm: 1 },
+      { ...to, kind: 'readIndex', context: 1 },
+      { ...to, kind: 'readIndexReply', context: 1, index: 1 },
+    ]
+    for (const request of requests) expect((await sent(() => {}, request, answer)).messages, request.kind).to.eql([])
+    const withDigest = await sent((end) => (end.news = { ...end.news, checkpoint: { index: 512, digest: 7 } }), answer)
+    expect([withDigest.messages, withDigest.checkpoints]).to.eql([[], []])
+    const withMark = await sent((end) => end.marks.push({ leadership: id(5), index: 9, timeMs: 1 }), answer)
+    expect([withMark.messages, withMark.transport.infoOf('a')]).to.eql([[], undefined])
   })
 
   it('scenario 91: another cluster incarnation, another incarnation of the sender, another receiver are refused', async () => {

@@ -25,6 +25,7 @@ import { createCalls, redirectWithoutState } from './rpc/handlers.ts'
 import { readIdentity } from './common/identity.ts'
 import { listedPeers } from './common/listed-peers.ts'
 import { AlertExchange } from './alerts/exchange.ts'
+import { checkNotBehindWitness } from './rpc/admin/newer-changes.ts'
 import { Caller } from './rpc/callers.ts'
 import { FailureNote } from './state/failure-note.ts'
 import { MasterKeyGuard } from './state/key-check.ts'
@@ -195,9 +196,8 @@ class Node implements MetaNode {
   bind(server: NetServer): void {
     const deps = { env: this.#env, machine: this.#machine, replicator: this.#replicator, control: this.#control }
     const { clock, security } = this.#env
-    const guard =
-      security &&
-      new Guard({ clock, security, machine: this.#machine, replicator: this.#replicator, isStillRead: stillRead(deps) })
+    const explainNoLeader = (): Promise<void> => checkNotBehindWitness(deps, this.#env.net)
+    const guard = security && new Guard({ ...deps, clock, security, isStillRead: stillRead(deps), explainNoLeader })
     this.#guard = guard
     const alerts = new AlertExchange(deps)
     const capabilities = capabilityHooks(this.#env, this.#machine)

@@ -110,6 +110,7 @@ export const errorReasons = [
   'already-applied',
   'directory-absent',
   'stripe-refused',
+  'newer-changes',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

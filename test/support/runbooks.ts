@@ -52,6 +52,7 @@ export const runbooks: readonly Runbook[] = [
   ['disk activate *', { by: 'test/long/replacement/mounts.test.ts' }],
   ['disk **', { by: 'test/long/replacement/three-machines.test.ts' }],
   ['machine ls', { args: 'machine ls' }],
+  ['meta remove * --yes', { by: 'test/meta/control/members/witness.test.ts' }],
   ['machine maintain * --for *', { by: 'test/long/server/server-machines.test.ts' }],
   ['machine maintain', { by: 'test/long/server/meta-drive.test.ts' }],
   ['machine maintain *', { by: 'test/long/erasure/three-servers.test.ts' }],

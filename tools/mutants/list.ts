@@ -21,6 +21,7 @@ import { erasureSeal } from './erasure/seal.ts'
 import { erasureWritten } from './erasure/written.ts'
 import { batches } from './identity/apply.ts'
 import { enrollment } from './identity/enrollment.ts'
+import { witnessVotes } from './identity/witness-votes.ts'
 import { keyRing } from './identity/key-ring.ts'
 import { leveldb } from './leveldb.ts'
 import { lifecycle } from './lifecycle.ts'
@@ -432,6 +433,7 @@ export const mutants: readonly Mutant[] = [
   ...capabilities,
   ...keyRing,
   ...enrollment,
+  ...witnessVotes,
   ...drills,
   ...versioning,
   ...uploads,

@@ -8,7 +8,12 @@ interface Leaderless extends FindingText {
   readonly verdict: 'no answer' | 'no quorum'
 }
 
-export function describeLeaderless({ meta, namedLeader }: MetaSurvey, waitedMs: number): Leaderless {
+export function describeLeaderless({ meta, namedLeader, newerChanges }: MetaSurvey, waitedMs: number): Leaderless {
+  if (newerChanges !== undefined) {
+    const next =
+      'restore only if that server is permanently lost: see docs/operating/recover.md#the-server-that-wrote-alone'
+    return { verdict: 'no quorum', ...withAdvice(newerChanges, next, '; ') }
+  }
   const answering = meta.filter((node) => node.reachable).length
   const within = `within ${waitedMs < 1000 ? Math.ceil(waitedMs / 100) / 10 : Math.round(waitedMs / 1000)} s`
   if (answering === 0) {

@@ -44,11 +44,11 @@ async function maintain(run: Run, name: string, flags: MachineFlags): Promise<vo
   const done = await run.store.admin.machines.maintain(name, { ...run.limits, forMs, force: flags.yes === true })
   const moved = done.leader === null ? '' : `; meta node ${done.leader} is now the leader`
   const ends = `maintenance ends after ${showSeconds(Math.ceil(forMs / 1000))}, or with "holdfast machine activate ${name}"`
-  const text =
-    done.nodes.length === 0
-      ? `machine ${name} has no storage node, and may stop`
-      : `machine ${name} is in maintenance, and may stop`
-  run.result({ machine: name, ...done }, done.nodes.length === 0 ? `${text}${moved}` : `${text}${moved}\n${ends}`)
+  const isRecorded = done.nodes.length > 0 || done.isWitness === true
+  const text = !isRecorded
+    ? `machine ${name} has no storage node, and may stop`
+    : `machine ${name} is in maintenance, and may stop`
+  run.result({ machine: name, ...done }, isRecorded ? `${text}${moved}\n${ends}` : `${text}${moved}`)
 }
 
 export function showRemoved(name: string, { role, lostChunks, isLossUnknown }: MachineRemoved): string {

@@ -1,5 +1,6 @@
 /** What protects against each kind of loss, and when that was last proven. The console shows it too. */
 
+import { witnessCommand, witnessMachineVersion } from '../../model/enrollment/machines.ts'
 import { isBeyondLoopback } from '../../model/address.ts'
 import { archiveCommand } from '../../model/archive/spec.ts'
 import { sharedFateOf } from '../../model/archive/location.ts'
@@ -179,8 +180,10 @@ function againstMachine(facts: ProtectionFacts): Answer {
     if (!survives && isLocalCluster(status)) return { state: 'no', text: 'all nodes run on this machine' }
     // A join begins with a token. That command prints the other steps, which differ for --single.
     const join = `${machinesMin - count} more: "holdfast ${isServer(status) ? 'token create' : 'help server'}"`
+    const mayUseWitness = isServer(status) && status.clusterVersion >= witnessMachineVersion
+    const third = mayUseWitness ? `a third server, or a witness: "${witnessCommand}"` : join
     return survives
-      ? { state: 'partly', text: `the data survives, but service stops; add ${join}` }
+      ? { state: 'partly', text: `the data survives, but service stops; add ${third}` }
       : { state: 'no', text: `it needs ${machinesMin} machines; add ${join}` }
   }
   if (tolerance.data.machines === 0 && isUnchecked(status)) return beingChecked

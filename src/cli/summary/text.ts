@@ -77,17 +77,19 @@ function noticeRows({ notices }: ClusterStatus): Row[] {
 }
 
 /** Without a leader, only the meta nodes are known. */
-export function showLeaderlessSummary({ verdict, summary, meta }: ClusterStatus, columns: number): string {
+export function showLeaderlessSummary({ verdict, summary, meta, codes }: ClusterStatus, columns: number): string {
+  const { cause = summary, next } = (verdict === 'no quorum' && codes[0]) || {}
   const silent = meta.flatMap(({ address, reachable }) => (reachable ? [] : address))
   const rows: Row[] = [
     ['silent', silent.join(', ')],
     ['effect', verdict === 'no quorum' ? 'writes and new reads fail; this does not lose data' : ''],
     [
       'next',
-      'start the missing machines with their directories as they are. If they run, check the network. If two are lost, see "holdfast help recover"',
+      next ??
+        'start the missing machines with their directories as they are. If they run, check the network. If two are lost, see "holdfast help recover"',
     ],
   ]
-  return [hanging('', `${verdict}: ${summary}`, columns), ...showRows(rows, columns)].join('\n')
+  return [hanging('', `${verdict}: ${cause}`, columns), ...showRows(rows, columns)].join('\n')
 }
 
 export function showSummary(facts: ProtectionFacts, columns: number): string {

@@ -12,6 +12,7 @@ import type { Assignment } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { Authority } from '../../ports/security/enrollment.ts'
+import { restoreNodeId } from '../../server/restore/overrule-witness.ts'
 import type { RestoreEnv } from '../../server/restore/restore-node.ts'
 import { doing } from '../../server/restore/survey.ts'
 import { checkNoLiveLeader, presenceAt } from '../commands/presence.ts'
@@ -50,7 +51,7 @@ async function checkGone(clusterId: string, members: Assignment['members'], isSe
 
 async function connect(authority: Authority): Promise<NetClient> {
   const validity = { notBeforeMs: Date.now() - validMs, notAfterMs: Date.now() + validMs }
-  const issued = await issueCertificate(authority, { role: 'meta', node: 'restore', hosts: [], ...validity })
+  const issued = await issueCertificate(authority, { role: 'meta', node: restoreNodeId, hosts: [], ...validity })
   const material = await loadMaterial({ ca: authority.cert, ...issued })
   const security = { material: () => material, allowsPlainText: () => false }
   return createGrpcClient({ log: createJsonLog({ level: 'error' }), security })

@@ -26,6 +26,7 @@ import type { Ticket } from '../rpc/deps.ts'
 import { withLeader } from '../rpc/propose.ts'
 import { ClientCertificates } from '../security/client-certificates.ts'
 import type { MetaMachine } from '../state/machine.ts'
+import { metaCalls } from '../../wire/methods.ts'
 import { AnonymousCallers } from './anonymous-callers.ts'
 import { Authenticator, type Identified, missingCredentials } from './authenticate.ts'
 import { type AuditedCall, isAdmin, recordCall } from './call-audit.ts'
@@ -50,6 +51,8 @@ export interface GuardDeps {
   readonly machine: Pick<MetaMachine, 'points' | 'queries' | 'cluster' | 'peek'>
   readonly replicator: Pick<Replicator, 'barrier' | 'status'>
   readonly isStillRead?: IsStillRead
+  /** Throws if it knows why no leader can be elected. */
+  readonly explainNoLeader?: () => Promise<void>
 }
 
 /** One request, with its row of the call table. */
@@ -164,10 +167,16 @@ export class ConnectionGuard {
     proceed: Proceed<Request, Reply>,
   ): Promise<Reply> {
     const hasState = this.#guard.deps.machine.cluster() !== undefined
-    await this.#guard.confirm(
-      call.caller,
-      hasState && !isStoreError(this.#authenticator.cached()) ? 'identified' : 'unknown',
-    )
+    const cached = hasState ? this.#authenticator.cached() : undefined
+    const known = cached === undefined || isStoreError(cached) ? undefined : cached
+    try {
+      await this.#guard.confirm(call.caller, known === undefined ? 'unknown' : 'identified')
+    } catch (error) {
+      // No leader can confirm the caller's rights, so this node's own state decides who is told why.
+      const mayKnow = known !== undefined && call.method.path === metaCalls.status.path && !this.#objection(call, known)
+      if (mayKnow) await this.#guard.deps.explainNoLeader?.()
+      throw error
+    }
     const identified = this.#authenticator.current()
     if (isStoreError(identified)) throw this.#refuse(call, undefined, identified)
     const objection = this.#objection(call, identified)

@@ -6,3 +6,5 @@ export const newLogFile = 'raft-new-log'
 export const lossFile = 'raft-loss'
 /** The state differs from that of the majority, so the member must be replaced. */
 export const divergedFile = 'state-diverged'
+/** A restore has overruled this witness. The node does not start beside it. */
+export const overruledFile = 'raft-overruled'

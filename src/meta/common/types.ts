@@ -105,6 +105,8 @@ export interface ReplicatorStatus {
   /** `commit`, capped at the durable index. Beyond it, the stored log may hold entries that are being replaced. */
   readonly storedCommit?: number
   readonly applied: number
+  /** The end of its log. */
+  readonly lastEntry?: { readonly index: number; readonly term: number }
   readonly leader: NodeId | undefined
   readonly leaderAddresses: readonly string[]
   readonly peers: readonly PeerStatus[]

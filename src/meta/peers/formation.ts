@@ -19,7 +19,7 @@ import { type Member, memberRoles } from '../../core/raft/types.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Identity, type LogFormat, newIdentity, readIdentity, writeIdentity } from '../common/identity.ts'
-import { lossFile, newLogFile } from '../common/repair-files.ts'
+import { lossFile, newLogFile, overruledFile } from '../common/repair-files.ts'
 import { isDenial } from '../security/node-guard.ts'
 import { repairedMarkerFile } from '../state/corruption-check.ts'
 
@@ -43,6 +43,10 @@ export interface RunningHello {
   readonly configIndex: number
   /** Nothing is in the log yet. */
   readonly empty: boolean
+}
+
+export function overruledError(): StoreError {
+  return new StoreError('DATA_LOST', 'a restore has overruled this witness, which returns under a new id')
 }
 
 export class Formation {
@@ -113,6 +117,7 @@ export class Formation {
     if (((await this.#files.read(newLogFile)) ?? (await this.#files.read(lossFile))) !== undefined) {
       throw new StoreError('CONDITION_FAILED', `${doing}: a repair did not finish here: holdfast server continues it`)
     }
+    if (stored.witness && (await this.#files.read(overruledFile)) !== undefined) throw overruledError()
     if (stored.clusterId === '') this.#checkPeers()
     this.#identity = stored
     return stored

@@ -195,6 +195,8 @@ class RaftHost implements RaftReplicator {
       signal: this.#abort.signal,
       running: () => this.#running,
       notRunning: () => this.#notRunning(),
+      files: this.#stores.files,
+      fatal: (reason: Error) => this.#fatal(reason),
     }
     bindRaft(server, host, report)
   }

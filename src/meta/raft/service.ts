@@ -1,5 +1,6 @@
 /** The Raft service between meta nodes: hello, form, messages and snapshots. Not for clients. */
 
+import { utf8 } from '../../base/bytes.ts'
 import { isAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -8,7 +9,9 @@ import type { CallContext, NetServer } from '../../ports/net.ts'
 import type { SnapshotOffer } from '../../core/raft/messages.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import type { Formation } from '../peers/formation.ts'
+import type { Files } from '../../ports/files.ts'
+import { overruledFile } from '../common/repair-files.ts'
+import { type Formation, overruledError } from '../peers/formation.ts'
 import { reportAdmission } from '../peers/admission.ts'
 import type { Running } from './assemble.ts'
 import { receiveSnapshot } from '../peers/snapshot-transfer.ts'
@@ -27,7 +30,12 @@ export interface ServiceHost {
   running(): Running | undefined
   /** The error for calls that arrive while the node is starting or stopping. */
   notRunning(): StoreError
+  readonly files: Files
+  fatal(reason: Error): void
 }
+
+/** Lets the reply leave before an overruled witness ends. */
+const replyMs = 100
 
 export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSecurity): void {
   server.unary(raftMethods.hello, async (request, context) => {
@@ -37,6 +45,7 @@ export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSe
     takeFound(host.running(), request, context)
     const security = report?.(request, context)
     const reply = { ...answerHello(host, request), ...(security && { security }) }
+    if (request.overrules) await overrule(host, request, reply, context)
     if (!request.admits) return reply
     return { ...reply, admission: await reportAdmission(host.env, reply.node ?? '', request.addresses) }
   })
@@ -67,6 +76,21 @@ function isFromWitness({ tls }: CallContext): boolean {
   return tls?.node?.role === 'witness'
 }
 
+/** A witness without a leader gives up its vote, so that the history which a restore replaces gets no quorum again. */
+async function overrule(
+  { env, files, fatal }: ServiceHost,
+  request: holdfast.v1.HelloRequest,
+  { clusterId, clusterIncarnation, witnessLog }: holdfast.v1.HelloReply.$Properties,
+  { tls }: CallContext,
+): Promise<void> {
+  if (tls?.node?.role !== 'meta') {
+    throw new StoreError('PERMISSION_DENIED', 'only the certificate of a meta node overrules a witness')
+  }
+  if (witnessLog?.hearsLeader !== false || request.clusterId !== clusterId) return
+  await files.write(overruledFile, utf8(String(clusterIncarnation)))
+  env.clock.after(replyMs, () => fatal(overruledError()))
+}
+
 /** The node's own supervisor says where a member is now (server/enrollment/member-search.ts). */
 function takeFound(running: Running | undefined, { found }: holdfast.v1.HelloRequest, { tls }: CallContext): void {
   if (!found || running === undefined || tls?.node?.node !== running.self.node) return
@@ -94,5 +118,9 @@ function answerHello(host: ServiceHost, request: holdfast.v1.HelloRequest): hold
   const empty = core.log.lastIndex === 0
   const reply = host.formation.onHello({ members: config.members, configIndex: index, empty })
   const memberAddresses = request.searches ? running.others().flatMap((id) => running.transport.addressesOf(id)) : []
-  return { ...reply, memberAddresses, hearsAsker: isMember && running.transport.hears(request.from) }
+  const { lastIndex, lastTerm } = core.log
+  const ofWitness = reply.witness === true && {
+    witnessLog: { lastIndex, lastTerm, hearsLeader: core.view.leader !== '' },
+  }
+  return { ...reply, ...ofWitness, memberAddresses, hearsAsker: isMember && running.transport.hears(request.from) }
 }

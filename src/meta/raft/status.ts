@@ -61,6 +61,7 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
     commit,
     storedCommit: Math.min(commit, core.log.durable),
     applied,
+    lastEntry: { index: core.log.lastIndex, term: core.log.lastTerm },
     leader: leader === '' ? undefined : leader,
     leaderAddresses: leading === undefined ? source.redirect : addressesOf(leading),
     peers,

@@ -36,7 +36,7 @@ export type MetaCalls = {
 }
 
 export interface HandlerDeps {
-  readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'security'>
+  readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'security'> & Partial<Pick<Env, 'net'>>
   readonly machine: Pick<
     MetaMachine,
     'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit' | 'peek'

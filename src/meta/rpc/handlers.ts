@@ -54,6 +54,7 @@ import {
   toRenewLease,
   toUnpinChunk,
 } from './requests.ts'
+import { checkNotBehindWitness } from './admin/newer-changes.ts'
 import { StatusReader } from './admin/status-reader.ts'
 import { createMaintenanceCalls } from './admin/maintenance-calls.ts'
 import { createErasureCalls } from './admin/erasure-calls.ts'
@@ -219,6 +220,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
       return {}
     },
     status: async (_request, _ticket, { rights }) => {
+      if (control.current === undefined) await checkNotBehindWitness(deps, env.net)
       requireLeader(deps)
       return statusReader.read(await control.loadedLeader(), rights)
     },

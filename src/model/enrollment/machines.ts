@@ -11,6 +11,8 @@ export const enrollmentVersion = 4
 export const storageCountVersion = 5
 /** The cluster version that adds the machine role `witness`. */
 export const witnessMachineVersion = 7
+/** It prints the other steps of the join. */
+export const witnessCommand = 'holdfast token create --role witness'
 
 /**
  * A `storage` machine runs only storage nodes. A `server` machine also runs a gateway, and may become a member.

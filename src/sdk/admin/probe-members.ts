@@ -82,5 +82,7 @@ export async function probeMembers(
   const blocking = answers.flatMap(({ error }) => error ?? []).find(isBlocking)
   if (blocking !== undefined) throw blocking
   const namedLeader = answers.find((answer) => answer.namedLeader !== undefined)?.namedLeader
-  return namedLeader === undefined ? { meta } : { meta, namedLeader }
+  if (namedLeader !== undefined) return { meta, namedLeader }
+  const newerChanges = answers.find(({ error }) => error?.details.reason === 'newer-changes')?.error?.message
+  return newerChanges === undefined ? { meta } : { meta, newerChanges }
 }

@@ -114,6 +114,8 @@ export interface MetaSurvey {
   readonly status?: ClusterStatus
   /** The address of the leader that a follower named, when no leader answered. */
   readonly namedLeader?: string
+  /** Set if only a stopped server has the newest changes, so that the witness elects no other. It names the choice. */
+  readonly newerChanges?: string
 }
 
 /** The repair queue and its progress. */

@@ -62,8 +62,8 @@ export function createMachinesAdmin(env: Env, meta: MetaCaller): MachinesAdmin {
       return await meta.call('directMachine', { name, action, forMs, force }, { signal, attemptMs })
     })
   const direct = async (action: string, name: string, options: MaintainMachineOptions): Promise<MachineDirected> => {
-    const { nodes, leader } = await ask(action, name, options)
-    return { nodes: [...nodes], leader: leader || null }
+    const { nodes, leader, isWitness } = await ask(action, name, options)
+    return { nodes: [...nodes], leader: leader || null, ...(isWitness && { isWitness }) }
   }
   return {
     list: (options = {}) =>

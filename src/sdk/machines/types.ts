@@ -35,6 +35,8 @@ export interface MachineDirected {
   readonly nodes: readonly string[]
   /** The meta node that took over the leadership from it, if one did. */
   readonly leader: string | null
+  /** Set by `maintain` for a witness, which has a maintenance without storage nodes. */
+  readonly isWitness?: true
 }
 
 export interface MaintainMachineOptions extends CallLimits {

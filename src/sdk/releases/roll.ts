@@ -35,7 +35,13 @@ function stopped(why: string): StoreError {
 
 /** A broken release then meets the least important machine, and the leadership moves only once. */
 function rankOf({ role, members }: Machine): number {
-  return role === 'storage' ? 0 : members.length === 0 ? 1 : members.some(({ state }) => state === 'leader') ? 3 : 2
+  return role === 'storage' || role === 'witness'
+    ? 0
+    : members.length === 0
+      ? 1
+      : members.some(({ state }) => state === 'leader')
+        ? 3
+        : 2
 }
 
 export class Roll {

@@ -305,7 +305,8 @@ export class StateChecker {
       return { change: { wrongIndex: target.index } }
     const passed = { goodIndex: target.index, problem: '', wantsRebuild: false }
     const peers = meta.filter(({ id, role }) => id !== memberId && ['leader', 'follower'].includes(role))
-    const hasAll = peers.length === meta.length - 1 && meta.every(({ reachable }) => reachable)
+    const full = meta.filter(({ role }) => role !== 'witness')
+    const hasAll = peers.length === full.length - 1 && full.every(({ reachable }) => reachable)
     if (record.isCompared && base.index === record.goodIndex) return { change: passed }
     const found = hasAll ? await this.#compareWith(peers, state, base.disk) : undefined
     if (found === undefined) return { change: { ...passed, isCompared: false, problem: record.problem } }
@@ -355,8 +356,11 @@ export class StateChecker {
   /** Waits until the cluster has all its other members. */
   async #cure(record: CheckRecord, { cure, bytes }: { cure: Outcome['cure']; bytes: number }): Promise<number> {
     const { admin, restartMember } = this.#options
-    const { meta } = await admin.status({ signal: this.#signal })
-    if (record.problem !== '' && !mayStop(meta, this.#options.memberId, this.#env.clock.wallMs())) return stopPollMs
+    const { meta, codes } = await admin.status({ signal: this.#signal })
+    const isNeeded =
+      codes.some(({ code }) => code === 'META_ONE_COPY') ||
+      !mayStop(meta, this.#options.memberId, this.#env.clock.wallMs())
+    if (record.problem !== '' && isNeeded) return stopPollMs
     this.#restart = undefined
     if (record.problem === '') return 0
     const { files } = this.#stores

@@ -197,7 +197,8 @@ class CatchUp {
     if (reached !== undefined) return snapshotMarkOf(reached)
     const { members } = this.#config.config
     const isSame =
-      members.length === memberIds.length && members.every((one) => one.role === 'voter' && memberIds.includes(one.id))
+      members.length === memberIds.length &&
+      members.every((one) => ['voter', 'witness'].includes(one.role) && memberIds.includes(one.id))
     return isSame ? { index, term, config: this.#config } : undefined
   }
 

@@ -3,6 +3,8 @@
 import { shellWord } from '../../base/shell-word.ts'
 import { type Identity, logFormats } from '../../meta/common/identity.ts'
 import { openVerified } from '../../meta/raft/boot.ts'
+import { overruledFile } from '../../meta/common/repair-files.ts'
+import { overruledError } from '../../meta/peers/formation.ts'
 import { repairedMarkerFile } from '../../meta/state/corruption-check.ts'
 import { type NodeStores, openBackend } from '../../meta/wal/backend.ts'
 import { HardStateSlots } from '../../meta/wal/hard-state.ts'
@@ -74,6 +76,7 @@ function brokenAdvice({ data, assignment }: PrepareOptions, { message }: BrokenS
  * what to do. Rejects if the directory cannot be used for now, as on a full filesystem. Safe to repeat after a crash.
  */
 export async function prepareMetadata(options: PrepareOptions): Promise<string | undefined> {
+  if ((await options.data.metaStores(metaName).files.read(overruledFile)) !== undefined) return overruledError().message
   const broken = (error: unknown): Promise<BrokenStateError> =>
     error instanceof BrokenStateError ? Promise.resolve(error) : Promise.reject(error)
   const damage = await orDamage(prepare(options).catch(broken))

@@ -159,13 +159,17 @@ async function configOutsideLog({ disks, identity }: RepairContext, applied: App
   return newest === undefined ? { index: 0, config: identity.config } : snapshotMarkOf(newest).config
 }
 
-/** Of two members, both have every committed entry and both must vote. So one of them may lose entries. */
+/**
+ * Of two full members, both have every committed entry and both must vote. So one of them may lose entries. A witness
+ * could not give them back.
+ */
 function mayVoteWith({ config: { config }, isConfigKnown, isComplete }: NewLog, { memberIds }: RepairContext): boolean {
-  return (isConfigKnown || hasVoters(config, memberIds)) && (isComplete || config.members.length <= 2)
+  const isPairOrAlone = config.members.length <= 2 && config.members.every(({ role }) => role === 'voter')
+  return (isConfigKnown || hasVoters(config, memberIds)) && (isComplete || isPairOrAlone)
 }
 
 function hasVoters({ members, outgoing }: ClusterConfig, ids: readonly string[]): boolean {
-  const isListed = members.every(({ id, role }) => role === 'voter' && ids.includes(id))
+  const isListed = members.every(({ id, role }) => (role === 'voter' || role === 'witness') && ids.includes(id))
   return isListed && outgoing.length === 0 && members.length === ids.length
 }
 

@@ -37,6 +37,7 @@ import { FurthestState, type NamedSource, type ReachedState, type Sources } from
 import { describeTrace, findTraces, firstOfEachKind, type HistoryTrace, laterThan } from './later-changes.ts'
 import { OldDirectory } from './old-directory.ts'
 import { askMachines, checkNewest, leaderLacks, type OtherMachine } from './other-machines.ts'
+import { askWitnesses, silentWitnessWarning } from './overrule-witness.ts'
 import { checkOneCluster, surveyDisks } from './survey.ts'
 import type { OnWork } from './progress.ts'
 
@@ -63,6 +64,7 @@ export interface NodeRestore {
   readonly seen?: number | undefined
   /** The members that the machine remembers. They may have joined after the restored state. */
   readonly laterMembers?: Assignment['members'] | undefined
+  readonly laterWitnesses?: Assignment['members'] | undefined
   readonly copy?: boolean | undefined
   /** The data directory, for `holdfast server --restore`. Only there does a named source end another history. */
   readonly dir?: string | undefined
@@ -160,11 +162,11 @@ async function check(
   const member = await options.memberOf(own)
   const warnings = leftOut(sources, state, points)
   if (options.copy === true) return { ...member, seen: options.seen ?? 1, warnings }
-  const members = state.members.flatMap(({ id, addresses }) => addresses.map((address) => ({ id, address })))
-  members.push(...laterMembers)
+  const { clusterId } = state.start
+  const { members, witnesses } = membersOf(state, points, options)
   const net = await connect(env, options, points)
   try {
-    const answers = await askMachines(net, state.start.clusterId, othersOf(points, laterMembers, own))
+    const answers = await askMachines(net, clusterId, othersOf(points, laterMembers, own))
     const known = [
       options.seen,
       current?.owner?.clusterIncarnation,
@@ -180,12 +182,30 @@ async function check(
       othersFollow = await isOtherHistory(state, points, current, seen)
       othersFollow ||= mark !== undefined && (await leaderLacks(net, members, { ...report, mark, index: mark.index }))
     }
-    if (!othersFollow) await env.checkStopped(state.start.clusterId, members, await storageIn(kv))
+    if (!othersFollow) {
+      const silent = await askWitnesses(net, clusterId, witnesses, false)
+      await env.checkStopped(clusterId, [...members, ...silent], await storageIn(kv))
+    }
     if (named === undefined) warnings.push(...checkNewest(state, answers, dir))
+    // This comes last, because a restore that is refused must leave the witness its vote.
+    if (!othersFollow) warnings.push(...(await askWitnesses(net, clusterId, witnesses, true)).map(silentWitnessWarning))
     return { ...member, seen, warnings }
   } finally {
     await net?.close()
   }
+}
+
+/** Those of the state, and those that the machine remembers. A witness that belongs to no machine is among `members`. */
+function membersOf(
+  state: ReachedState,
+  points: MetaPoints,
+  { laterMembers = [], laterWitnesses = [] }: NodeRestore,
+): Record<'members' | 'witnesses', Assignment['members']> {
+  const all = state.members.flatMap(({ id, addresses }) => addresses.map((address) => ({ id, address })))
+  const isWitness = ({ id }: { readonly id: string }): boolean =>
+    points.machines().some(({ role, member }) => role === 'witness' && member?.id === id)
+  const witnesses = new Map([...all.filter(isWitness), ...laterWitnesses].map((one) => [one.address, one]))
+  return { members: [...all.filter((one) => !isWitness(one)), ...laterMembers], witnesses: [...witnesses.values()] }
 }
 
 /** True if this machine's files show that the cluster has gone on without changes of the state. */

@@ -1,6 +1,7 @@
 /**
  * The real member controller under crashes and partitions. One machine grows to three members, and then each of the
  * first three is replaced: after 30 minutes down, or by `machine remove`. Faults strike while a member changes.
+ * Every fifth seed has two servers and a witness instead, which grow, shrink and are replaced.
  *
  * A client that knows only the first machine's address writes all the time. Checked at every entry: there is at most
  * one learner, and the voters fall below three only for a lost member or an operator's removal of a dead machine.
@@ -32,6 +33,7 @@ const bucket = 'members'
 const settleMs = 2 * replaceAfterMs
 const failures = ['dies', 'is cut off'] as const
 const removals = ['dies and is removed', 'is removed'] as const
+const pairChanges = ['grows and shrinks', 'a server dies', 'the witness dies', 'a directory is lost'] as const
 type Ending = (typeof failures | typeof removals)[number]
 
 export class MembersScenario extends SimRun implements SimContext {
@@ -67,6 +69,68 @@ export class MembersScenario extends SimRun implements SimContext {
       await this.#healthy(store)
     })
     this.#load(store).catch((error: unknown) => this.fail(error))
+    await (this.options.seed % 5 === 3 ? this.#changePair(store) : this.#changeThree(store, first))
+    await this.during('read everything after one more leader has failed', 300_000, async () => {
+      fleet.leader?.crash()
+      await fleet.sleep(60_000)
+      for (const [key, body] of new Map(this.#written)) {
+        if (!equalBytes(await (await store.get(bucket, key)).bytes(), body)) throw new Error(`${key} has other bytes`)
+      }
+    })
+  }
+
+  async #changePair(store: Store): Promise<void> {
+    const fleet = this.#fleet
+    await this.during('join a server and a witness', 300_000, async () => {
+      await fleet.createToken('witness')
+      for (const role of this.random.shuffle(['server', 'witness'] as const)) await this.#join(role)
+      await this.#settled(() => true)
+      await this.#healthy(store)
+    })
+    this.#hasFaults = true
+    this.#pauseMs = 20_000
+    for (const change of this.random.shuffle([...pairChanges, 'grows and shrinks' as const])) {
+      this.#plan.push(change)
+      this.#votersMin = 3
+      await this.during(change, settleMs, async () => {
+        await this.#changePairOnce(store, change)
+        await this.#settled(() => fleet.peers.some(({ role }) => role === 'witness'))
+        await this.#healthy(store)
+      })
+    }
+  }
+
+  /** Two servers with two disks each hold three replicas. */
+  #join(role: 'server' | 'witness'): Promise<SimMachine> {
+    return this.#fleet.join(this.#place(), { role, storageCount: 2 })
+  }
+
+  async #changePairOnce(store: Store, change: (typeof pairChanges)[number]): Promise<void> {
+    const fleet = this.#fleet
+    const { random } = this
+    if (change === 'a directory is lost') return this.#dropDirectory()
+    this.#strikesLeft = random.below(3)
+    if (change === 'grows and shrinks') {
+      await this.#join('server')
+      await this.#settled(() => fleet.peers.every(({ role }) => role !== 'witness'))
+      await this.#healthy(store)
+      this.#strikesLeft = random.below(3)
+    }
+    const role = change === 'the witness dies' ? 'witness' : 'server'
+    const { name } = random.pick(fleet.records.filter((record) => record.role === role))
+    this.#ending = fleet.machines.find(({ place }) => place.name === name)
+    if (change === 'grows and shrinks') return this.#remove(store, name)
+    this.#ending?.crash()
+    this.#votersMin = role === 'server' ? 1 : 2
+    const steps = [() => this.#remove(store, name), () => this.#join(role)]
+    for (const step of random.shuffle(steps)) {
+      await fleet.sleep(random.between(0, 90_000))
+      await step()
+    }
+  }
+
+  async #changeThree(store: Store, first: SimMachine): Promise<void> {
+    const fleet = this.#fleet
     const firstThree = [first]
     await this.during('grow to three members', 120_000, async () => {
       while (firstThree.length < 3) {
@@ -84,14 +148,12 @@ export class MembersScenario extends SimRun implements SimContext {
     for (const [at, machine] of this.random.shuffle(firstThree).entries()) {
       await this.#replace(store, machine, endings[at] as Ending)
     }
-    if (this.random.chance(0.5)) await this.#loseDirectory(store)
-    await this.during('read everything after one more leader has failed', 300_000, async () => {
-      fleet.leader?.crash()
-      await fleet.sleep(60_000)
-      for (const [key, body] of new Map(this.#written)) {
-        if (!equalBytes(await (await store.get(bucket, key)).bytes(), body)) throw new Error(`${key} has other bytes`)
-      }
-    })
+    if (this.random.chance(0.5)) {
+      await this.during('replace a member at once', replaceAfterMs / 2, async () => {
+        await this.#dropDirectory()
+        await this.#healthy(store)
+      })
+    }
   }
 
   async #replace(store: Store, machine: SimMachine, ending: Ending): Promise<void> {
@@ -143,7 +205,8 @@ export class MembersScenario extends SimRun implements SimContext {
     }
   }
 
-  async #loseDirectory(store: Store): Promise<void> {
+  /** Resolves when the member is replaced. */
+  async #dropDirectory(): Promise<void> {
     const machine = this.random.pick(
       this.#fleet.machines.filter(({ meta, isRunning }) => isRunning && meta !== undefined),
     )
@@ -152,10 +215,7 @@ export class MembersScenario extends SimRun implements SimContext {
     this.#votersMin = 2
     this.#strikesLeft = this.random.below(2)
     machine.loseMeta()
-    await this.during(`replace ${id} at once`, replaceAfterMs / 2, async () => {
-      await this.#settled((voters) => !voters.includes(id))
-      await this.#healthy(store)
-    })
+    await this.#settled((voters) => !voters.includes(id))
   }
 
   #isolate(machine: SimMachine): void {
@@ -175,7 +235,7 @@ export class MembersScenario extends SimRun implements SimContext {
   async #healthy(store: Store): Promise<void> {
     for (;;) {
       const status = await store.admin.status().catch(() => undefined)
-      const running = this.#fleet.machines.filter(({ isRunning }) => isRunning).length
+      const running = this.#fleet.records.flatMap(({ storageIds }) => storageIds).length
       const up = status?.nodes.filter(({ health }) => health === 'up').length
       if (status?.verdict === 'healthy' && up === running) return
       this.world.note('operator', status?.summary ?? 'no status')
@@ -203,7 +263,7 @@ export class MembersScenario extends SimRun implements SimContext {
       const crashes = random.chance(0.5)
       this.#plan.push(`(${crashes ? 'crash' : 'cut'} ${victim.place.name})`)
       // The operator then removes a dead machine.
-      if (victim === this.#ending) this.#votersMin = 2
+      if (victim === this.#ending) this.#votersMin = Math.min(this.#votersMin, 2)
       if (crashes) victim.crash()
       else fleet.cutOff(victim)
       await fleet.sleep(random.pick([2000, 20_000, 200_000]))

@@ -120,10 +120,23 @@ export class Operator {
     if (member === undefined) {
       const role: MemberRole = node.witness ? 'witness' : 'learner'
       const { id, incarnation } = node
-      return !this.#change(leader, { kind: 'add', member: { id, incarnation, addresses: [`${id}:1`], role } })
+      const voters = config.members.filter((one) => one.role === 'voter')
+      const third = this.#nodes.find(
+        (one) => voters.length === 3 && voters.some((voter) => voter.id === one.id) && this.canRemove(one),
+      )
+      const replaces = node.witness && this.leaving === undefined ? third?.id : undefined
+      return !this.#change(leader, { kind: 'add', member: { id, incarnation, addresses: [`${id}:1`], role }, replaces })
     }
     if (member.role !== 'learner') return index <= core.view.commit && config.outgoing.length === 0
-    this.#change(leader, { kind: 'promote', id: node.id })
+    const witness = this.#nodes.find(({ id }) => config.members.some((one) => one.id === id && one.role === 'witness'))
+    this.#change(leader, { kind: 'promote', id: node.id, replaces: witness?.id })
+    // It returns with an empty disk, in place of a voter.
+    if (witness !== undefined && this.leaving === witness) {
+      this.#tasks.push(
+        { kind: 'remove', node: witness, stop: true, asked: true },
+        { kind: 'add', node: witness, formed: false },
+      )
+    }
     return false
   }
 

@@ -28,6 +28,8 @@ const tones: Readonly<Record<Machine['state'], Tone>> = {
   leaving: 'busy',
 }
 
+const memberTexts: Readonly<Record<string, string>> = { leader: 'yes', follower: 'yes', witness: 'no, it only votes' }
+
 const roles = [
   ['server', 'server: data, metadata, S3 and console'],
   ['storage', 'storage: only data'],
@@ -148,7 +150,7 @@ function MachineTable({ machines }: MachineList): VNode {
         role ?? '',
         address,
         zone,
-        members.map((member) => (['leader', 'follower'].includes(member.state) ? 'yes' : member.state)).join(', '),
+        members.map((member) => memberTexts[member.state] ?? member.state).join(', '),
         failedDisks === 0 ? disks : `${disks} (${failedDisks} failed)`,
         capacityBytes === 0 ? '' : `${showBytes(usedBytes)} of ${showBytes(capacityBytes)}`,
         ...(hasActions ? [<MachineActions key="actions" machine={machine} />] : []),

@@ -33,10 +33,11 @@ class Model implements ClusterFacts {
     }
   }
 
-  join(zone: string): void {
+  join(zone: string, isWitness = false): this {
     const name = String.fromCharCode(97 + this.machines.length)
-    const flags = { isWitness: false, isEligible: true, isLeaving: false, isLost: false, isStalled: false }
+    const flags = { isWitness, isEligible: true, isLeaving: false, isLost: false, isStalled: false }
     this.machines.push({ name, zone, stalls: 0, member: undefined, ...flags })
+    return this
   }
 
   machine(name: string): Mutable<MachineFacts> {
@@ -58,6 +59,11 @@ class Model implements ClusterFacts {
     return this.members.filter(({ role }) => role === 'voter')
   }
 
+  /** With the witness. */
+  get quorum(): Mutable<MemberFacts>[] {
+    return this.members.filter(({ role }) => role !== 'learner')
+  }
+
   take(step: MemberStep): void {
     if (step.kind === 'plan') this.plan = step.plan
     else if (step.kind === 'transfer') {
@@ -67,7 +73,10 @@ class Model implements ClusterFacts {
 
   #change(machine: Mutable<MachineFacts>, step: MemberStep): void {
     const id = machine.member?.id ?? ''
-    if (step.kind === 'add') this.members.push({ id, role: 'learner', downMs: undefined, zone: machine.zone })
+    if (step.kind === 'add') {
+      this.members.push({ id, role: machine.isWitness ? 'witness' : 'learner', downMs: undefined, zone: machine.zone })
+      if (machine.isWitness) this.members = this.members.filter((member) => member.id !== step.replaces)
+    }
     if (step.kind === 'confirm') machine.member = { id, state: 'member' }
     if (step.kind === 'remove') this.members = this.members.filter((member) => member.id !== id)
     if (step.kind === 'choose') {
@@ -85,6 +94,7 @@ class Model implements ClusterFacts {
       role === 'learner' && downMs === undefined && !this.machines.some((one) => one.member?.id === id && one.isStalled)
     const learner = this.members.find(isReady)
     if (learner !== undefined) learner.role = 'voter'
+    if (this.voters.length > 2) this.members = this.members.filter(({ role }) => role !== 'witness')
     return learner !== undefined
   }
 
@@ -169,7 +179,7 @@ describe('the chooser of meta members', () => {
     expect(model.settle()).to.deep.equal([])
   })
 
-  it('changes nothing with a witness, or while an operator adds a learner', () => {
+  it('changes nothing with a witness that belongs to no machine, or while an operator adds a learner', () => {
     for (const role of ['witness', 'learner'] as const) {
       const model = new Model('1111', 2)
       model.members.push({ id: 'w', role, downMs: 1, zone: '1' })
@@ -196,8 +206,45 @@ describe('the chooser of meta members', () => {
     expect(model.settle()).to.deep.equal([...joins('d'), 'transfer', ...leaves('a')])
   })
 
+  const pair = (): Model => {
+    const model = new Model('11', 2).join('1', true)
+    expect(model.settle()).to.deep.equal(joins('c'))
+    return model
+  }
+
+  it('lets a witness vote only beside two servers (server rule 9)', () => {
+    expect(new Model('1', 1).join('1', true).settle()).to.deep.equal([])
+    expect(new Model('111', 3).join('1', true).down('c', replaceAfterMs).settle()).to.deep.equal([])
+    const model = pair().join('1')
+    expect(model.settle()).to.deep.equal(['choose d', 'add d', 'clear c', 'confirm d'])
+    model.machine('a').isLeaving = true
+    expect(model.settle()).to.deep.equal(['choose c', 'transfer', 'add c', 'clear a', 'confirm c'])
+    expect(model.hosts).to.equal('bcd')
+  })
+
+  it('replaces an empty witness at once, and a dead one by a spare after 30 minutes (server rule 10)', () => {
+    const model = pair()
+    model.machine('c').isLost = true
+    expect(model.settle()).to.deep.equal([...leaves('c'), ...joins('c')])
+    expect(model.join('1', true).down('c', 1).settle()).to.deep.equal([])
+    expect(model.down('c', replaceAfterMs).settle()).to.deep.equal([...leaves('c'), ...joins('d')])
+  })
+
   const event = fc.record({
-    kind: fc.constantFrom('join', 'down', 'dead', 'up', 'lose', 'stall', 'leave', 'pause', 'five', 'three', 'promote'),
+    kind: fc.constantFrom(
+      'join',
+      'witness',
+      'down',
+      'dead',
+      'up',
+      'lose',
+      'stall',
+      'leave',
+      'pause',
+      'five',
+      'three',
+      'promote',
+    ),
     at: fc.nat(8),
     steps: fc.nat(4),
   })
@@ -205,12 +252,15 @@ describe('the chooser of meta members', () => {
   function happen(model: Model, kind: string, at: number): void {
     const machine = model.machines[at % model.machines.length]!
     const member = model.memberOn(machine.name)
-    const mayFail = member?.id !== model.leader && (member?.role !== 'voter' || spareOf(model.voters) > 0)
+    const mayFail =
+      member?.id !== model.leader && ((member?.role ?? 'learner') === 'learner' || spareOf(model.quorum) > 0)
     if (kind === 'join' && model.machines.length < 9) model.join(String(at % 3))
+    if (kind === 'witness' && model.machines.length < 9) model.join('0', true)
     if (kind === 'up' && !machine.isLost) model.down(machine.name, undefined)
     if ((kind === 'down' || kind === 'dead') && mayFail) model.down(machine.name, kind === 'dead' ? replaceAfterMs : 1)
     if (kind === 'lose' && mayFail && member !== undefined) [machine.isLost, member.downMs] = [true, 1]
-    if (kind === 'stall') machine.isStalled = machine.member?.state === 'joining' && member?.role !== 'voter'
+    if (kind === 'stall')
+      machine.isStalled = machine.member?.state === 'joining' && (member?.role ?? 'learner') === 'learner'
     if (kind === 'leave') machine.isLeaving = !machine.isLeaving
     if (kind === 'pause') model.isPaused = !model.isPaused
     if (kind === 'five' || kind === 'three') model.plan = planFor(model, kind === 'five' ? 5 : 3)
@@ -225,14 +275,22 @@ describe('the chooser of meta members', () => {
       const downMs = model.members.find(({ id }) => id === step.replaces)?.downMs
       expect(downMs ?? replaceAfterMs).to.be.at.least(replaceAfterMs)
     }
-    if (step.kind === 'add') expect(model.voters).to.have.length(model.members.length)
+    if (step.kind === 'add') {
+      expect(model.quorum).to.have.length(model.members.length)
+      const staying = model.quorum.filter(({ id }) => id !== step.replaces)
+      if (model.machine(step.machine).isWitness) {
+        expect(staying.map(({ role, downMs }) => [role, downMs])).to.eql([0, 1].map(() => ['voter', undefined]))
+        expect(step.replaces).not.to.equal(model.leader)
+      } else if (model.voters.length === 2) expect(staying).to.eql(model.voters)
+    }
     if (step.kind === 'clear' || step.kind === 'choose') expect(model.memberOn(step.machine)).to.equal(undefined)
     const removed = step.kind === 'remove' ? model.memberOn(step.machine) : undefined
-    if (step.kind !== 'remove' || removed?.role !== 'voter') return
-    const rest = model.voters.filter((voter) => voter !== removed)
+    if (step.kind !== 'remove' || removed === undefined || removed.role === 'learner') return
+    const rest = model.quorum.filter((voter) => voter !== removed)
     expect(removed.id).not.to.equal(model.leader)
     expect(spareOf(rest)).to.be.at.least(0)
     if (model.machine(step.machine).isLost) return
+    if (removed.role === 'witness') return void expect(rest.length === 1 || removed.downMs !== undefined).to.equal(true)
     expect(rest.length).to.be.at.least(model.plan.count)
     expect(spareOf(rest)).to.be.at.least(Math.min(spareOf(model.voters), (model.plan.count - 1) / 2))
   }
@@ -251,13 +309,21 @@ describe('the chooser of meta members', () => {
       for (const machine of model.machines) if (!machine.isLost) model.down(machine.name, undefined)
       for (const machine of model.machines) Object.assign(machine, { isLeaving: false, isEligible: true })
       model.settle((step) => checkStep(model, step))
-      expect(model.members).to.deep.equal(model.voters)
-      expect(model.voters.length).to.be.within(Math.min(model.plan.count, model.machines.length), 6)
-      expect(model.machines.filter(({ member }) => member?.state === 'member')).to.have.length(model.voters.length)
+      const servers = model.machines.filter(({ isWitness }) => !isWitness).length
+      const witnesses = Number(servers === 2 && model.machines.length > 2)
+      expect(model.members).to.deep.equal(model.quorum)
+      expect(model.quorum).to.have.length(model.voters.length + witnesses)
+      expect(model.voters.length).to.be.within(Math.min(model.plan.count, servers), 6)
+      expect(model.machines.filter(({ member }) => member?.state === 'member')).to.have.length(model.quorum.length)
       expect(model.plan.retiring).to.deep.equal([])
     }
-    fc.assert(fc.property(fc.integer({ min: 1, max: 5 }), fc.array(event, { maxLength: 60, size: 'max' }), run), {
-      numRuns: 1500,
-    })
+    const events = fc.array(event, { maxLength: 60, size: 'max' })
+    fc.assert(fc.property(fc.integer({ min: 1, max: 5 }), events, run), { numRuns: 1500 })
+    // Otherwise few runs keep two servers for long.
+    const withWitness = events.map((some) => [
+      { kind: 'witness', at: 0, steps: 3 },
+      ...some.filter(({ kind, at }) => kind !== 'join' || at === 0),
+    ])
+    fc.assert(fc.property(fc.integer({ min: 2, max: 3 }), withWitness, run), { numRuns: 1500 })
   })
 })

@@ -85,6 +85,11 @@ const bad: { from: string[]; change: MemberChange; facts?: ChangeFacts; why: str
     change: add('w', 'witness'),
     why: 'a witness needs exactly two voters, and there are 3',
   },
+  {
+    from: ['a', 'b'],
+    change: { kind: 'add', member: memberOf('w', 'witness'), replaces: 'b' },
+    why: 'a witness needs exactly two voters, and there are 1',
+  },
   { from: ['a'], change: add('w', 'witness'), why: 'a witness needs exactly two voters, and there are 1' },
   { from: ['a', 'b', 'w:witness'], change: add('x', 'witness'), why: 'w is the witness already' },
   {
@@ -124,13 +129,14 @@ describe('raft membership change plans', () => {
       kind: fc.constantFrom('learner', 'witness', 'promote', 'remove'),
       id: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
       silent: fc.subarray(['a', 'b', 'c', 'd', 'e']),
+      replaces: fc.constantFrom(undefined, 'a', 'b', 'c', 'd', 'e'),
     })
     fc.assert(
       fc.property(fc.array(wish, { maxLength: 40, size: 'max' }), (wishes) => {
         let config = configOf(['a', 'b'])
-        for (const { kind, id, silent: gone } of wishes) {
+        for (const { kind, id, silent: gone, replaces } of wishes) {
           const change = kind === 'learner' || kind === 'witness' ? add(id, kind) : { kind, id }
-          const plan = planChange(config, change as MemberChange, silent(...gone))
+          const plan = planChange(config, { ...change, replaces } as MemberChange, silent(...gone))
           if ('why' in plan) continue
           const incoming = deciders(plan.config)
           const { outgoing } = plan.config

@@ -3,7 +3,7 @@
 import { type Command, encodeCommand, type Operation } from '../../../src/core/meta/schema/commands.ts'
 import { userMetadataOf } from '../../../src/core/meta/schema/records.ts'
 import { encodeConfig } from '../../../src/core/raft/messages.ts'
-import type { Entry } from '../../../src/core/raft/types.ts'
+import type { ClusterConfig, Entry, MemberRole } from '../../../src/core/raft/types.ts'
 import { HardStateSlots } from '../../../src/meta/wal/hard-state.ts'
 import { type LogFormat, newIdentity, writeIdentity } from '../../../src/meta/common/identity.ts'
 import { type NodeStores, openBackend } from '../../../src/meta/wal/backend.ts'
@@ -11,11 +11,15 @@ import { createMachine } from '../../../src/meta/state/machine.ts'
 import { toApplied } from '../../../src/meta/raft/pipelines.ts'
 import { id } from '../kit.ts'
 
-const members = ['m1', 'm2', 'm3'].map((name, i) => {
-  return { id: name, incarnation: id(i + 1), addresses: [`${name}:1`], role: 'voter' as const }
-})
-const config = { members, outgoing: [] }
-const identity = { ...newIdentity('m1', id(1), false), clusterId: id(0xc1), config, ready: true }
+function configOf(roles: readonly MemberRole[]): ClusterConfig {
+  const members = roles.map((role, i) => ({
+    id: `m${i + 1}`,
+    incarnation: id(i + 1),
+    addresses: [`m${i + 1}:1`],
+    role,
+  }))
+  return { members, outgoing: [] }
+}
 
 /** Entry 1 is the configuration, 2 founds the cluster, each later one makes a bucket, and the last three put an object. */
 export const lastIndex = 20
@@ -34,7 +38,7 @@ function emptyObject(key: string): Operation {
   return { kind: 'put', bucket: 'bucket3', key, ...content, contentType: '', metadata: userMetadataOf([]), condition }
 }
 
-function entryAt(index: number): Entry {
+function entryAt(index: number, config: ClusterConfig): Entry {
   if (index === 1) return { index, term: 1, type: 'config', payload: encodeConfig(config) }
   const command =
     index === 2
@@ -56,13 +60,20 @@ export function bucketsTo(last: number): string[] {
 }
 
 /** Creates member m1 with a complete log, and a state that has the entries up to `applied`. */
-export async function makeSurvivor(stores: NodeStores, applied: number, log: LogFormat): Promise<void> {
+export async function makeSurvivor(
+  stores: NodeStores,
+  applied: number,
+  log: LogFormat,
+  roles: readonly MemberRole[] = ['voter', 'voter', 'voter'],
+): Promise<void> {
+  const config = configOf(roles)
+  const identity = { ...newIdentity('m1', id(1), false), clusterId: id(0xc1), config, ready: true }
   const place = await openBackend(stores, log)
-  await place.create(config, entryAt(1))
+  await place.create(config, entryAt(1, config))
   const { store } = await place.open(0)
   const slots = await HardStateSlots.open(stores.files, identity)
   await slots.save({ term: 1, vote: '' })
-  const entries = Array.from({ length: lastIndex }, (_, i) => entryAt(i + 1))
+  const entries = Array.from({ length: lastIndex }, (_, i) => entryAt(i + 1, config))
   for (const entry of entries.slice(1)) {
     if (entry.index === 10) await slots.save({ term: 3, vote: 'm2' })
     await store.append(undefined, [entry], { term: entry.term, vote: '' }, entry.index - 1)

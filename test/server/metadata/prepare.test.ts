@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
+import type { MemberRole } from '../../../src/core/raft/types.ts'
 import { logFormats, readIdentity } from '../../../src/meta/common/identity.ts'
 import { divergedFile } from '../../../src/meta/common/repair-files.ts'
 import { bootRaft } from '../../../src/meta/raft/boot.ts'
@@ -9,13 +10,13 @@ import { toApplied } from '../../../src/meta/raft/pipelines.ts'
 import { createMachine } from '../../../src/meta/state/machine.ts'
 import { type NodeStores, openBackend } from '../../../src/meta/wal/backend.ts'
 import { sectorBytes } from '../../../src/meta/wal/frames.ts'
-import { prepareMetadata } from '../../../src/server/metadata/prepare.ts'
+import { prepareMetadata, type PrepareOptions } from '../../../src/server/metadata/prepare.ts'
 import { offlineProcess, SimDataDirectory } from '../../../src/sim/world/directories.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
 import { simEntropy } from '../../../src/sim/world/sinks.ts'
 import { bucketsTo, lastIndex, makeSurvivor } from '../../meta/recovery/survivor.ts'
 
-const assignment = {
+const ofThree = {
   member: { id: 'm1', state: 'member' },
   members: ['m1', 'm2', 'm3'].map((id) => ({ id, address: `${id}:1` })),
 } as const
@@ -29,9 +30,9 @@ class Directory {
   /** Holds the last few frames, which the state lacks. */
   tailCopy = { bytes: 2048, bootId: 'first' }
 
-  static async make(): Promise<Directory> {
+  static async make(roles?: readonly MemberRole[]): Promise<Directory> {
     const directory = new Directory()
-    await makeSurvivor(directory.stores, 16, logFormats.segments)
+    await makeSurvivor(directory.stores, 16, logFormats.segments, roles)
     return directory
   }
 
@@ -39,7 +40,7 @@ class Directory {
     return { ...this.meta.metaStores(this.entropy, this.host), tailCopy: this.tailCopy }
   }
 
-  prepare(): Promise<string | undefined> {
+  prepare(assignment: PrepareOptions['assignment'] = ofThree): Promise<string | undefined> {
     const data = { ...this.data.port(this.entropy), metaStores: () => this.stores }
     return prepareMetadata({ data, disks: [], assignment, say: (line) => this.said.push(line) })
   }
@@ -110,6 +111,18 @@ describe('server: the repair of a meta directory', () => {
     directory.tailCopy.bootId = 'second'
     for (const attempt of ['first', 'second']) expect(await directory.prepare(), attempt).to.include('is replaced')
     expect(directory.meta.setAsideLogs).to.eql([])
+  })
+
+  it('starts one of two members with a shortened log, unless the other is a witness (pair rule 7)', async () => {
+    const [first, second] = [ofThree.members.slice(0, 1), ofThree.members.slice(1, 2)]
+    for (const role of ['voter', 'witness'] as const) {
+      const directory = await Directory.make(['voter', role])
+      await directory.removeSegment(2)
+      directory.tailCopy.bootId = 'second'
+      const others = role === 'voter' ? { members: [...first, ...second] } : { members: first, witnesses: second }
+      const refusal = await directory.prepare({ member: ofThree.member, ...others })
+      expect(refusal?.includes('is damaged') ?? false, role).to.equal(role === 'witness')
+    }
   })
 
   it('does not start a member whose state has diverged', async () => {

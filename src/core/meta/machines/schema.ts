@@ -56,6 +56,8 @@ const optionalFields = sparse({
   member: struct({ id: text, state: oneOf(memberStates), sinceMs: uint }),
   /** The latest start of any of its certificates, if the time was set back and `issuedMs` is earlier. */
   postdatedMs: uint,
+  /** The end of a witness's maintenance. Other machines have theirs in their storage nodes. From cluster version 7. */
+  maintenanceUntilMs: uint,
 })
 export type MachineRecord = TypeOf<typeof requiredFields> & TypeOf<typeof optionalFields>
 

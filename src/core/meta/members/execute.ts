@@ -83,6 +83,8 @@ export function executeMemberCommand(tx: Transaction, command: MemberCommand): v
       return setLeaving(tx, machineOf(tx, command.publicKey), command.isLeaving)
     case 'removeMachine':
       return removeMachine(tx, command.publicKey)
+    case 'maintainWitness':
+      return putMachine(tx, { ...machineOf(tx, command.publicKey), maintenanceUntilMs: command.untilMs || undefined })
     default:
       unreachable(command)
   }

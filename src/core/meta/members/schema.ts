@@ -34,4 +34,6 @@ export const memberCommands = {
   setLeaving: { tag: 342, body: struct({ ...now, publicKey: bytes, isLeaving: bool }) },
   /** Removes its storage nodes and its record. Ignored if no machine has the key. */
   removeMachine: { tag: 343, body: struct({ ...now, publicKey: bytes }) },
+  /** From cluster version 7. 0 ends the maintenance. */
+  maintainWitness: { tag: 1850, body: struct({ ...now, publicKey: bytes, untilMs: uint }) },
 }

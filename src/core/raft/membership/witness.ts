@@ -14,20 +14,24 @@
  */
 
 import { emptyBytes } from '../../../base/bytes.ts'
+import type { NodeId } from '../../../model/ids.ts'
 import type { Progress } from '../replication/progress.ts'
 import type { RaftState } from '../state.ts'
 
 /** In solo mode the leader waits for a member this close, so that the witness does not stay ahead forever. */
 const nearEntries = 1024
 
-/** The other full members. */
-function partners(state: RaftState): Progress[] {
-  const out: Progress[] = []
-  for (const id of state.roster.full) {
-    const progress = state.progress.get(id)
-    if (progress !== undefined) out.push(progress)
-  }
-  return out
+/**
+ * The other full members. While a witness replaces a third one, only the slowest of those that stay counts, because the
+ * witness must be able to elect either of them afterwards.
+ */
+function partners({ roster, progress }: RaftState): Progress[] {
+  const progressOf = (ids: readonly NodeId[]): Progress[] => ids.flatMap((id) => progress.get(id) ?? [])
+  const staying = roster.full.filter((id) => roster.roleOf(id) === 'voter')
+  if (staying.length !== 2) return progressOf(roster.full)
+  return progressOf(staying)
+    .sort((a, b) => a.match - b.match)
+    .slice(0, 1)
 }
 
 /** Last entry that a witness may be sent. */

@@ -91,6 +91,7 @@ async function restoreDirectory(
       masterKeys,
       onWork: reporter.count,
       laterMembers: before?.assignment.members,
+      laterWitnesses: before?.assignment.witnesses,
       checkAccess: (access) => checkMasterKey(masterKeys, access, disks),
       memberOf: async (own) => {
         const { settings, addresses } = await layoutOf(own)

@@ -39,7 +39,8 @@ export class JournalProgress {
   /** Call it when the machines or the cluster version may have changed. */
   followMembers(): void {
     if (this.#context.version < historyVersion) return
-    for (const { name, member } of this.#context.points.machines()) if (member !== undefined) this.#of(name)
+    for (const { name, role, member } of this.#context.points.machines())
+      if (member !== undefined && role !== 'witness') this.#of(name)
     this.applied()
   }
 

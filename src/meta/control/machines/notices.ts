@@ -1,5 +1,6 @@
 /** Notices about a layout that survives less than its nodes suggest. Repair cannot help, so they do not change the verdict. */
 
+import { witnessCommand } from '../../../model/enrollment/machines.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { MachineId, ZoneId } from '../../../model/ids.ts'
 import { copiesDefault, majority } from '../../../model/limits.ts'
@@ -19,6 +20,7 @@ export function machineNotices(
   meta: readonly MetaLocation[],
   copies: number,
   hasWitness = false,
+  mayJoinWitness = false,
 ): HealthFinding[] {
   const zonesOf = new Map<MachineId, Set<ZoneId>>()
   for (const { machine, zone } of storage) zonesOf.set(machine, (zonesOf.get(machine) ?? new Set<ZoneId>()).add(zone))
@@ -34,7 +36,7 @@ export function machineNotices(
     copies < copiesDefault
       ? (['REPLICAS_LIMITED', fewCopies(copies, machines, disks, isPair)] as const)
       : (['MACHINES_FEW', !isPair && fewMachines(machines, disks)] as const),
-    ['META_ONE_MACHINE', hasSeveral && quorumOnOne(voters, 'machine')],
+    ['META_ONE_MACHINE', hasSeveral && quorumOnOne(voters, 'machine', mayJoinWitness)],
     ['META_ONE_ZONE', zones > 1 && split.length === 0 && (quorumOnOne(voters, 'zone') ?? unknownZones(voters))],
     [
       'MACHINE_SPANS_ZONES',
@@ -65,11 +67,16 @@ function fewMachines(machines: readonly MachineId[], disks: number): string | un
     : `${copiesDefault} replicas share the machines ${machines.join(' and ')}: data on both survives the loss of one, but default puts need both`
 }
 
-function quorumOnOne(voters: readonly MetaLocation[], level: 'machine' | 'zone'): string | undefined {
+function quorumOnOne(
+  voters: readonly MetaLocation[],
+  level: 'machine' | 'zone',
+  mayJoinWitness = false,
+): string | undefined {
   const names = [...new Set(voters.flatMap((voter) => voter[level] ?? []))]
   if (voters.length === 2 && names.length === 2) {
     const ids = voters.map(({ id }) => id).join(', ')
-    return `the quorum needs both meta nodes (${ids}): neither ${level} ${names.join(' nor ')} may fail until there is a third`
+    const advice = mayJoinWitness ? `; a small witness is enough: "${witnessCommand}"` : ''
+    return `the quorum needs both meta nodes (${ids}): neither ${level} ${names.join(' nor ')} may fail until there is a third${advice}`
   }
   for (const { [level]: name } of voters) {
     const there = voters.filter((voter) => voter[level] === name).map(({ id }) => id)

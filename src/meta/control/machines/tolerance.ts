@@ -2,6 +2,7 @@
 
 import { quorumTolerance } from '../../../core/machines/quorum.ts'
 import { combineTolerance, type DomainCounts, type FailureTolerance } from '../../../model/disks/tolerance.ts'
+import { witnessMachineVersion } from '../../../model/enrollment/machines.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import { copiesDefault } from '../../../model/limits.ts'
 import type { Sample } from '../../../ports/metrics.ts'
@@ -72,7 +73,13 @@ export class ToleranceReport {
       canLose: isEmpty ? topology.nodes.size : node,
       tolerance: this.#last,
       notices: [
-        ...machineNotices(storage, meta, topology.limited(copiesDefault), topology.pair.hasWitness),
+        ...machineNotices(
+          storage,
+          meta,
+          topology.limited(copiesDefault),
+          topology.pair.hasWitness,
+          this.#mayJoinWitness,
+        ),
         ...drives.notices(),
       ],
     }
@@ -93,6 +100,12 @@ export class ToleranceReport {
       }
     }
     return samples
+  }
+
+  get #mayJoinWitness(): boolean {
+    const { version, points } = this.#context
+    const roles = points.machines().map(({ role }) => role)
+    return version >= witnessMachineVersion && roles.includes('server') && !roles.includes('witness')
   }
 
   #members(): NodeView[] {

@@ -25,6 +25,8 @@ export interface MachineView {
   readonly nodes: NodeView[]
   readonly members: PeerStatus[]
   readonly gateways: MachineProcess[]
+  /** Only for a witness machine, which has no storage node to show this. */
+  readonly witness?: { readonly isPresent: boolean; readonly isInMaintenance: boolean } | undefined
 }
 
 export interface MachineSources {
@@ -33,12 +35,25 @@ export interface MachineSources {
   readonly processes: Pick<MachineProcesses, 'list'>
 }
 
+export function witnessOf(context: LeaderContext, record: MachineRecord | undefined): MachineView['witness'] {
+  if (record?.role !== 'witness') return undefined
+  const isInMaintenance = (record.maintenanceUntilMs ?? 0) > context.env.clock.wallMs()
+  return { isPresent: context.isMachinePresent?.(record) === true, isInMaintenance }
+}
+
 /** Sorted by name. */
 export function machineViews({ context, topology, processes }: MachineSources): MachineView[] {
   const records = context.points.machines()
   const views = new Map<string, MachineView>()
   const viewOf = (name: string, record?: MachineRecord): MachineView => {
-    const view = views.get(name) ?? { name, record, nodes: [], members: [], gateways: [] }
+    const view = views.get(name) ?? {
+      name,
+      record,
+      nodes: [],
+      members: [],
+      gateways: [],
+      witness: witnessOf(context, record),
+    }
     views.set(name, view)
     return view
   }
@@ -104,8 +119,8 @@ function entryOf(topology: Topology, view: MachineView, isLeaving: boolean): hol
 }
 
 /** A clean shutdown begins a short maintenance too, which no operator has asked for. */
-export function isInMaintenance({ nodes }: Pick<MachineView, 'nodes'>): boolean {
-  return nodes.some(({ record }) => record.mode === 'maintenance' && !record.stopped)
+export function isInMaintenance({ nodes, witness }: Pick<MachineView, 'nodes' | 'witness'>): boolean {
+  return witness?.isInMaintenance ?? nodes.some(({ record }) => record.mode === 'maintenance' && !record.stopped)
 }
 
 function stateOf(view: MachineView): MachineState {
@@ -116,6 +131,7 @@ function stateOf(view: MachineView): MachineState {
     ...voters.map(({ reachable }) => reachable),
     ...view.gateways.map(({ state }) => state !== 'silent'),
   ]
+  if (up.length === 0 && view.witness !== undefined) return view.witness.isPresent ? 'up' : 'down'
   if (up.length === 0) return 'starting'
   return up.every(Boolean) && voters.every(canAppend) ? 'up' : up.some(Boolean) ? 'degraded' : 'down'
 }

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../model/ids.ts'
 import { majority } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { PeerStatus } from '../../common/types.ts'
+import { maintenanceDefaultMs } from '../placement/node-actions.ts'
 import { chunksText, type MachineParts } from './machine-checks.ts'
 import { findMachine, isInMaintenance, type MachineView, machineViews } from './machine-list.ts'
 import { canAppend, logFaults } from '../../../model/members/log-faults.ts'
@@ -49,7 +50,7 @@ export async function maintainMachine(
   force: boolean,
 ): Promise<Reply> {
   const { nodeAdmin, context } = parts
-  const { nodes, members, successors } = await nodeAdmin.exclusively(async () => {
+  const { nodes, members, isWitness, successors } = await nodeAdmin.exclusively(async () => {
     const { view, views, others, harms } = await judgeStop(parts, name, force)
     if (harms.length > 0) {
       const advice =
@@ -58,24 +59,36 @@ export async function maintainMachine(
       throw new StoreError('CONDITION_FAILED', `not done: maintain ${name}: without it, ${harms.join('; ')}: ${advice}`)
     }
     for (const { id } of view.nodes) await nodeAdmin.setMode(id, 'maintenance', forMs)
+    await maintainWitness(parts, view, context.env.clock.wallMs() + (forMs || maintenanceDefaultMs))
     const leads = view.members.some(({ role }) => role === 'leader')
     const able = others.filter((peer) => leads && peer.role === 'follower' && canAppend(peer))
     const nodes = view.nodes.map(({ id }) => id)
-    return { nodes, members: view.members, successors: able.sort((a, b) => b.match - a.match) }
+    return {
+      nodes,
+      members: view.members,
+      isWitness: view.witness !== undefined,
+      successors: able.sort((a, b) => b.match - a.match),
+    }
   })
   const [successor] = successors
   const leader = successor === undefined ? '' : await context.replicator.transfer(successor.id)
-  if (!members.some(({ id }) => id === leader)) return { nodes, leader }
+  if (!members.some(({ id }) => id === leader)) return { nodes, leader, isWitness }
   throw new StoreError('TIMEOUT', `maintain ${name}: its meta node ${leader} won the election: try again`, {
     outcome: 'definite',
   })
+}
+
+/** Otherwise a server could stop too, while the witness still runs. */
+async function maintainWitness({ members }: MachineParts, { record }: MachineView, untilMs: number): Promise<void> {
+  if (record?.role === 'witness')
+    await members.propose({ kind: 'maintainWitness', publicKey: record.publicKey, untilMs })
 }
 
 /** What clients would lose during a short stop of a machine of a healthy cluster. Throws NOT_FOUND. */
 export async function restartHarms(parts: MachineParts, name: string): Promise<string[]> {
   const views = machineViews(parts)
   const view = findMachine(views, name)
-  const others = views.flatMap((one) => (one === view ? [] : one.members))
+  const others = views.flatMap((one) => (one === view || one.witness?.isInMaintenance ? [] : one.members))
   const ofQuorum = quorumHarms(parts, view, others)
   if (ofQuorum.length > 0 || view.nodes.length === 0) return ofQuorum
   const { lost, putsRefused } = await parts.nodeAdmin.impact(view.nodes, 'maintenance')
@@ -109,9 +122,14 @@ async function dataHarms({ nodeAdmin }: MachineParts, { nodes }: MachineView): P
 /** `others`: the members of the machines that stay in service. */
 function quorumHarms({ context }: MachineParts, { members }: MachineView, others: readonly PeerStatus[]): string[] {
   const votes = ({ role }: PeerStatus): boolean => role !== 'learner'
-  const needed = majority(context.replicator.status().peers.filter(votes).length)
+  const { peers, solo } = context.replicator.status()
+  const needed = majority(peers.filter(votes).length)
   const left = others.filter((peer) => votes(peer) && canAppend(peer)).length
-  if (left >= needed || !members.some(votes)) return []
+  if (!members.some(votes)) return []
+  if (left >= needed) {
+    const isNeeded = solo && members.some(({ role }) => role === 'leader' || role === 'witness')
+    return isNeeded ? ['the cluster would stop, because the other server lacks the newest metadata'] : []
+  }
   return [`the cluster would stop, because ${left} of the ${needed} meta nodes that it needs would run`]
 }
 
@@ -119,7 +137,9 @@ function quorumHarms({ context }: MachineParts, { members }: MachineView, others
 export function activateMachine(parts: MachineParts, name: string): Promise<Reply> {
   const { nodeAdmin, context } = parts
   return nodeAdmin.exclusively(async () => {
-    const { record, nodes } = findMachine(machineViews(parts), name)
+    const view = findMachine(machineViews(parts), name)
+    const { record, nodes } = view
+    await maintainWitness(parts, view, 0)
     const ids: NodeId[] = nodes.map(({ id }) => id)
     for (const id of ids) await nodeAdmin.setMode(id, 'activate')
     if (record !== undefined && readMembership(context.points.records).leaving.includes(name)) {

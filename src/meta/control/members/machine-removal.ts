@@ -222,13 +222,7 @@ class Removal {
       await replicator.transfer(undefined)
       throw notLeader(replicator)
     }
-    const facts = members.facts()
-    const own = facts.members.find((one) => one.id === id)
-    const witness = choosesMembers(facts) ? facts.members.find(({ role }) => role === 'witness') : undefined
-    // Raft keeps a running full member while a witness votes.
-    if (witness !== undefined && own?.role === 'voter' && own.downMs === undefined)
-      await replicator.removeMember(witness.id)
-    if (own !== undefined) await replicator.removeMember(own.id)
+    if (id !== undefined && replicator.status().peers.some((peer) => peer.id === id)) await members.remove(id)
     await members.propose({ kind: 'removeMachine', publicKey })
     log.info('machine removed', { machine: name })
   }

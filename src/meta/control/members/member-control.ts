@@ -26,7 +26,7 @@ import type { HistoryControl } from '../history/history-control.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { Alarm, type LeaderContext, type Proposal, Worker } from '../runtime/leader-context.ts'
-import { isInMaintenance } from './machine-list.ts'
+import { isInMaintenance, witnessOf } from './machine-list.ts'
 import { MemberWatch } from './member-watch.ts'
 
 /** The intervals between checks: while a member joins, after a step has failed, and otherwise. */
@@ -89,6 +89,16 @@ export class MemberControl {
       }
       await this.propose({ kind: 'setMemberPlan', ...plan })
     })
+  }
+
+  /** Raft keeps a running full member while a witness votes, so a witness machine leaves first. It returns by itself. */
+  async remove(id: NodeId): Promise<void> {
+    const { replicator } = this.#context
+    const facts = this.facts()
+    const isRunning = facts.members.some((one) => one.id === id && one.role === 'voter' && one.downMs === undefined)
+    const witness = choosesMembers(facts) ? facts.members.find(({ role }) => role === 'witness') : undefined
+    if (isRunning && witness !== undefined) await replicator.removeMember(witness.id)
+    await replicator.removeMember(id)
   }
 
   /** True while a witness machine may still be looking for this leader. */
@@ -157,7 +167,8 @@ export class MemberControl {
   #canRun(record: MachineRecord, foreign: readonly PeerStatus[]): boolean {
     const { name, role, host, port, isRevoked, storageIds } = record
     if (role === 'storage' || isRevoked) return false
-    if (role === 'witness') return this.#context.isMachinePresent?.(record) === true
+    const witness = witnessOf(this.#context, record)
+    if (witness !== undefined) return witness.isPresent && !witness.isInMaintenance
     const address = addressOf(host, port)
     if (foreign.some(({ addresses, machine }) => addresses.includes(address) || machine?.name === name)) return false
     const nodes = storageIds.flatMap((id) => this.#parts.topology.nodes.get(id) ?? [])
@@ -170,6 +181,7 @@ export class MemberControl {
   #isPaused(peers: readonly PeerStatus[]): boolean {
     const nodes = [...this.#parts.topology.nodes.values()]
     if (isInMaintenance({ nodes }) || this.#parts.histories?.keepsMembers === true) return true
+    if (this.#context.points.machines().some((one) => witnessOf(this.#context, one)?.isInMaintenance)) return true
     const versions = [
       ...peers.filter(({ reachable }) => reachable).map(({ versionMax }) => versionMax),
       ...nodes.filter(({ health }) => health === 'up').map(({ id }) => this.#parts.sessions.versionOf(id)),

@@ -34,7 +34,7 @@ import { type ImpactSum, sumByCounts } from './counted-impact.ts'
 export const nodeActions = ['show', 'maintenance', 'activate', 'drain', 'remove'] as const
 export type NodeAction = (typeof nodeActions)[number]
 export const maintenanceMaxMs: number = 7 * 24 * 60 * 60 * 1000
-const maintenanceDefaultMs = 30 * 60 * 1000
+export const maintenanceDefaultMs: number = 30 * 60 * 1000
 
 export interface NodeActionRequest {
   readonly node: NodeId

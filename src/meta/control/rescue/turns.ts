@@ -115,7 +115,9 @@ export class RescueTurns {
   }
 
   #members(): string[] {
-    return this.#context.points.machines().flatMap(({ name, member }) => (member === undefined ? [] : name))
+    return this.#context.points
+      .machines()
+      .flatMap(({ name, role, member }) => (member === undefined || role === 'witness' ? [] : name))
   }
 
   #checkMember(machine: string): void {

@@ -123,7 +123,9 @@ async function removeMember(
     await deps.replicator.transfer(undefined)
     throw notLeader(deps.replicator)
   }
-  const removed = deps.replicator.removeMember(id).then(() => revokeRemoved(deps, id))
+  const members = peers.some(({ role }) => role === 'witness') ? deps.control.current?.members : undefined
+  const removing = members?.changing.run(() => members.remove(id)) ?? deps.replicator.removeMember(id)
+  const removed = removing.then(() => revokeRemoved(deps, id))
   await withTimeout(deps.env.clock, memberChangeMs, removed, () => {
     throw late
   })

@@ -33,7 +33,7 @@ describe('the member controller', () => {
       notices.push(status.notices?.find(({ code }) => code === 'META_ONE_MACHINE')?.summary ?? 'none')
     }
     expect(notices).to.deep.equal([
-      'the quorum needs both meta nodes (a, b): neither machine a nor b may fail until there is a third',
+      'the quorum needs both meta nodes (a, b): neither machine a nor b may fail until there is a third; a small witness is enough: "holdfast token create --role witness"',
       'none',
     ])
     expect(puts).to.be.above(10)

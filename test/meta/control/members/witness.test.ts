@@ -81,6 +81,46 @@ describe('a witness machine', () => {
     await servers.voters('a', 'b-2', 'w')
   })
 
+  it('is listed as a spare, and has a maintenance during which no server may stop', async () => {
+    const servers = await Servers.withWitness()
+    const { machines } = servers.store.admin
+    const states = async (): Promise<string> =>
+      (await servers.wait(machines.list())).machines.map(({ state }) => state).join()
+    await servers.joinWitness('x')
+    await servers.pass(10_000)
+    expect(await states()).to.equal('up,up,up,up')
+    servers.machine('x').crash()
+    expect(await servers.wait(machines.maintain('w'))).to.include({ isWitness: true })
+    await servers.pass(20_000)
+    expect(await states()).to.equal('up,up,maintenance,down')
+    expect(await servers.refusal(machines.maintain('a'))).to.include('1 of the 2 meta nodes that it needs would run')
+    await servers.wait(machines.activate('w'))
+    await servers.wait(machines.maintain('a'))
+    expect(await servers.refusal(machines.maintain('w'))).to.include('1 of the 2 meta nodes that it needs would run')
+  })
+
+  it('makes the server that returns first name the one with the newer changes (pair rule 8)', async () => {
+    const servers = await Servers.withWitness()
+    const { store } = servers
+    servers.machine('a').crash()
+    await servers.wait(store.buckets.create('later'))
+    servers.machine('b').crash()
+    servers.machine('a').restart()
+    await servers.pass(60_000)
+    expect((await servers.wait(store.admin.survey())).newerChanges).to.match(
+      /^b has newer changes: start b, or restore on a and lose all since \d{4}-/,
+    )
+    servers.machine('b').restart()
+    await servers.voters('a', 'b', 'w')
+    await servers.wait(store.buckets.get('later'))
+  })
+
+  it('lets "meta remove" replace a running member', async () => {
+    const servers = await Servers.withWitness()
+    await servers.wait(servers.store.admin.meta.remove('b', { force: true }))
+    await servers.voters('a', 'b-2', 'w-2')
+  })
+
   it('leaves with the second server, and only with consent', async () => {
     const servers = await Servers.withWitness()
     const { machines } = servers.store.admin

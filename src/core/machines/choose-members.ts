@@ -24,6 +24,7 @@ export interface MemberFacts {
 export interface MachineFacts {
   readonly name: string
   readonly zone: ZoneId
+  readonly isServer: boolean
   /** Its member can only be a witness. */
   readonly isWitness: boolean
   /** It is a running server or witness in service, on which a new meta node could start now. */
@@ -232,8 +233,10 @@ function settleWitness(facts: ClusterFacts): MemberStep | undefined {
     return isDue ? { kind: 'choose', machine: spare.name } : undefined
   }
   const isReplaced = spare !== undefined && !facts.isPaused && (witness.downMs ?? 0) >= replaceAfterMs
-  // Beside one full member it could only stop the cluster.
-  return isReplaced || votersOf(facts).length === 1 ? removal(facts, witness, 'retired') : undefined
+  // Beside the only server it could only stop the cluster.
+  const isUseless =
+    votersOf(facts).length === 1 && !facts.machines.some((one) => one.isServer && one.member === undefined)
+  return isReplaced || isUseless ? removal(facts, witness, 'retired') : undefined
 }
 
 /**

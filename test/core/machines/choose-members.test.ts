@@ -35,7 +35,14 @@ class Model implements ClusterFacts {
 
   join(zone: string, isWitness = false): this {
     const name = String.fromCharCode(97 + this.machines.length)
-    const flags = { isWitness, isEligible: true, isLeaving: false, isLost: false, isStalled: false }
+    const flags = {
+      isServer: !isWitness,
+      isWitness,
+      isEligible: true,
+      isLeaving: false,
+      isLost: false,
+      isStalled: false,
+    }
     this.machines.push({ name, zone, stalls: 0, member: undefined, ...flags })
     return this
   }

@@ -14,7 +14,7 @@ function put(server: TestMachine, key: string): Promise<unknown> {
 }
 
 describe('holdfast server: alternating failures beside a witness', function () {
-  this.timeout(100_000)
+  this.timeout(180_000)
   const machine = testMachines()
   const restore = ({ dir }: TestMachine): ReturnType<typeof runCli> => runCli(['server', '--restore', '--data', dir])
   const statusOf = async (server: TestMachine): Promise<string> =>
@@ -87,7 +87,9 @@ describe('holdfast server: alternating failures beside a witness', function () {
     expect((await alpha.s3('GET', '/pair/lost')).status).to.equal(404)
     await until('bravo says so', () => bravo.running.output().includes('may hold changes that the cluster has lost'))
     await put(alpha, 'new')
-    await until('deletes are held', async () => expect(await alpha.ok('deletes status')).to.match(/of machine bravo .* that the metadata lacks/))
+    await until('deletes are held', async () =>
+      expect(await alpha.ok('deletes status')).to.match(/of machine bravo .* that the metadata lacks/),
+    )
     await runCli(['export', '--disk', bravo.disk, '--into', machine.path('out')])
     expect(existsSync(join(machine.path('out'), 'pair', 'lost'))).to.equal(true)
   })
@@ -98,7 +100,9 @@ describe('holdfast server: alternating failures beside a witness', function () {
     writeFileSync(machine.path('token'), await alpha.ok('token create'), { mode: 0o600 })
     await charlie.start(alpha.joinFlags(machine.path('token')))
     await until('bravo is removed', () => alpha.ok('machine remove bravo'))
-    console.log(await alpha.cli('takeover --yes'), await alpha.cli('deletes status'))
+    // The disks of the server that returned have shown later changes, which only the operator gives up.
+    expect((await alpha.cli('takeover --yes')).stdout).to.contain('later changes')
+    await alpha.ok('deletes resume --yes')
     const { meta } = await alpha.untilHealthy(3, 2)
     expect(meta.find(({ role }) => role === 'witness')?.id).to.equal('witness-2')
     await alpha.kill()

@@ -152,6 +152,7 @@ export class MemberControl {
         name,
         zone,
         member,
+        isServer: record.role === 'server',
         isWitness: record.role === 'witness',
         isEligible: this.#canRun(record, foreign) && nowMs >= (stall?.retryAtMs ?? 0),
         isLeaving: leaving.includes(name),

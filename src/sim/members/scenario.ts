@@ -86,6 +86,8 @@ export class MembersScenario extends SimRun implements SimContext {
       for (const role of this.random.shuffle(['server', 'witness'] as const)) await this.#join(role)
       await this.#settled(() => true)
       await this.#healthy(store)
+      // The first storage node has only its own member's address until a heartbeat tells it the others.
+      await fleet.sleep(2 * slowTimers.health.heartbeatMs)
     })
     this.#hasFaults = true
     this.#pauseMs = 20_000

@@ -16,6 +16,12 @@ export const alone: readonly Mutant[] = [
     'facts.isCopied(machine)',
     'true',
   ]),
+  mutant(
+    'a period of writing alone ends while a client may still add a replica',
+    'meta/control/repair/repair.js',
+    leader,
+    [' || wasWrittenAlone(topology.pair, counted)', ''],
+  ),
   mutant('the replicas of the absent server count', 'core/placement/write-concern.js', leader, [
     'machine === alone.machine',
     'true',

@@ -20,6 +20,11 @@ export function readPair(records: RecordReader): Pair {
   return { hasWitness: hasWitnessMachine(records), periods, writing: periods.find(({ isWriting }) => isWriting) }
 }
 
+/** Such a chunk must be in the repair queue even while a client may still add a replica, or its period would end early. */
+export function wasWrittenAlone({ periods }: Pair, counted: readonly { readonly machine: string }[]): boolean {
+  return periods.some(({ machine }) => counted.every((copy) => copy.machine === machine))
+}
+
 /** How replicas count while `machine` writes alone. Any two of its disks do, also those of one node. */
 export function aloneMembers(machine: string, acks: number): MemberCounts {
   return { machine: 1, node: 1, alone: { machine, acks } }

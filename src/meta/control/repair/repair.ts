@@ -12,6 +12,7 @@ import { type PlanAnswer, type QueuePlace, type RepairItem, RepairQueue } from '
 import type { SlotView } from '../../../core/repair/slots.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
 import { type ParkReason, type RepairClass, repairClasses, underReplicatedClasses } from '../../../model/states.ts'
+import { wasWrittenAlone } from '../alone/pair.ts'
 import { type ChunkFacts, factsOf } from './chunk-facts.ts'
 import { discardedOf } from './discarded.ts'
 import { copyingMs } from '../verify/replica-verifier.ts'
@@ -453,7 +454,8 @@ export class Repair {
     const awaited = copying.filter((replica) => sessions.ofDisk(replica.disk) !== undefined).length
     const untilMs = committedMs + copyingMs
     if (untilMs <= this.#context.nowMs() || this.#deferred.size >= dirtyMax) return false
-    if (topology.counted(record.replicas).length + awaited < record.copies) return false
+    const counted = topology.counted(record.replicas)
+    if (counted.length + awaited < record.copies || wasWrittenAlone(topology.pair, counted)) return false
     this.#deferred.set(chunk, untilMs)
     this.#deferredAlarm.setEarlier(untilMs)
     this.queue.drop(chunk)

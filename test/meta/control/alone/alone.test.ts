@@ -160,6 +160,19 @@ describe('controllers: one of two servers writes alone', () => {
     await world.until('a machine may fail', async () => (await canLose()) === 1)
   })
 
+  it('does not end for a replica that a client has begun on the other server', async () => {
+    await start('aabb')
+    kill('a')
+    await world.until('b writes alone', () => writer() === 'b')
+    await store([3, 4])
+    for (const node of nodesOn('a')) node.copyAnswerMs = 3000
+    revive('a')
+    await world.until('it ends', () => writer() === undefined)
+    const chunk = await world.chunk(lease, chunks++, 3, [3, 4], [1])
+    await world.until('the finding ends', async () => (await finding()) === undefined, 30_000)
+    expect(nodesOn('a').some((node) => node.chunks.has(chunk))).to.equal(true)
+  })
+
   it('repairs a corrupt replica at once, and the rest after the wait on disks below 80 %', async () => {
     await start('aabbb')
     const [lone, damaged] = [await store([1, 2, 3]), await store([1, 3, 4])]
@@ -169,7 +182,12 @@ describe('controllers: one of two servers writes alone', () => {
     await world.control.reportReplica({ chunk: damaged, disk: world.node(4).disk, code: 'CORRUPT' })
     await world.until('its repair', () => world.copied.includes(damaged), 10_000)
     expect(world.copied).to.not.include(lone)
-    Object.assign(world.node(5), { liveBytes: 90 * 2 ** 30, freeForNewBytes: 10 * 2 ** 30 })
+    const fill = (node: number, percent: number): void =>
+      void Object.assign(world.node(node), { liveBytes: percent * 2 ** 30, freeForNewBytes: (100 - percent) * 2 ** 30 })
+    for (const node of [4, 5]) fill(node, 85)
+    await world.advance(15 * waitDegradedMs)
+    expect(world.copied).to.not.include(lone)
+    fill(4, 50)
     await world.until('the copy', () => world.copied.includes(lone), 15 * waitDegradedMs)
     await world.advance(3000)
     expect(await world.copiesOf(lone)).to.eql(['s3', 's4'])

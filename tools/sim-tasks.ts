@@ -43,6 +43,7 @@ export interface Task {
   readonly archive?: boolean | undefined
   readonly undo?: boolean | undefined
   readonly claims?: boolean | undefined
+  readonly pair?: boolean | undefined
   readonly migration?: boolean | undefined
   readonly recovery?: boolean | undefined
   readonly alerts?: boolean | undefined
@@ -133,6 +134,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     archive: task.archive === true ? { crypto: nodeCrypto } : undefined,
     undo: task.undo === true ? { crypto: nodeCrypto } : undefined,
     claims: task.claims === true ? { crypto: nodeCrypto } : undefined,
+    pair: task.pair === true ? { crypto: nodeCrypto } : undefined,
     migration: task.migration === true ? { crypto: nodeCrypto } : undefined,
   }
   const result = await simulate({ ...options, trace: tracer(task, trace) })

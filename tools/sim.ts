@@ -66,6 +66,7 @@ cluster level only:
   --archive         archive a cluster to an S3 store under faults, and restore every point
   --undo            read and revert earlier times under faults, on full disks and after restores
   --claims          inflict the losses that status calls protected, also on full disks, and follow the advice
+  --pair            two servers and a witness fail and return; 90 consecutive seeds cover every order
   --migration       migrate a bucket from an S3 store that changes and fails, with crashes
   --recovery        one or three servers with rollbacks, damaged files and restores; the operator follows their advice
   --alerts          one to five servers; a failure must cause one alert within 90 s, and a planned restart none
@@ -117,6 +118,7 @@ function parseFlags(args: string[]) {
         archive: { type: 'boolean' },
         undo: { type: 'boolean' },
         claims: { type: 'boolean' },
+        pair: { type: 'boolean' },
         migration: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
@@ -171,6 +173,7 @@ const fixedScenarios = [
   'archive',
   'undo',
   'claims',
+  'pair',
 ] as const
 const scenarioFlags = ['volumes', 'erasure', 'sites', ...fixedScenarios, 'space'] as const
 /** Options that only the cluster simulator uses. */
@@ -241,6 +244,7 @@ function settingsOf(flags: Flags): Settings {
       archive: flags.archive,
       undo: flags.undo,
       claims: flags.claims,
+      pair: flags.pair,
       migration: flags.migration,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,

@@ -81,6 +81,10 @@ describe('sim: claims', function () {
     })
   }
 
+  it('loses any one of two servers and a witness, and no object', async () => {
+    expect(await run('lost machines', { disks: [1, 1, 0] })).to.match(/loses power.*; 1 tests of lost machines$/)
+  })
+
   for (const loss of ['lost disks', 'lost machines', 'wrong overwrites', 'bare disks']) {
     it(`keeps an object that its writer has just encoded through ${loss}`, async () => {
       const steps = await run(loss, { isCoded: true })

@@ -23,7 +23,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/main/launch/v8-flags.ts':
     '--allocation-site-pretenuring --no-allocation-site-pretenuring --invocation-count-for-maglev --minimum-invocations-after-ic-update --max-valid-polymorphic-map-count --max-semi-space-size --initial-old-space-size --memory-reducer --no-parallel-scavenge --no-concurrent-sparkplug --no-maglev-destroy-on-background',
   'docs/TESTING.md':
-    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small --stripes --directory --claims --grep --list',
+    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive --record --minutes --small --stripes --directory --claims --pair --grep --list',
   'docs/design/server.md': '--max-semi-space-size',
   'docs/operating/clients.md': '--host-bucket --retention-mode',
   'docs/operating/install.md': '--import --require --enable-source-maps --volumes',

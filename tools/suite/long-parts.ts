@@ -61,6 +61,7 @@ export const releaseSeeds: Readonly<Record<Scenario, number>> = {
   archive: 50,
   undo: 30,
   claims: 54,
+  pair: 90,
 }
 export const scenarios = Object.keys(releaseSeeds) as readonly Scenario[]
 

@@ -86,6 +86,7 @@ export type Scenario =
   | 'archive'
   | 'undo'
   | 'claims'
+  | 'pair'
 
 export interface Swarm {
   readonly scenario: Scenario

@@ -8,7 +8,7 @@ import { createClient } from '../../sdk/client.ts'
 import type { SimOptions } from '../cluster/outcome.ts'
 import { bystander, type RunSummary, SimRun } from '../cluster/run.ts'
 import { bucket, closeAfter, type RecoveryContext } from '../recovery/context.ts'
-import { SimServer } from '../recovery/server.ts'
+import { createCluster, SimServer } from '../recovery/server.ts'
 import { SimNet } from '../world/net.ts'
 import { alertUrl, heartbeatUrl, type ReceivedAlert, SimReceiver } from './receiver.ts'
 
@@ -87,10 +87,7 @@ export class AlertSite extends SimRun implements RecoveryContext {
   }
 
   async #create(): Promise<void> {
-    for (const [at, server] of this.servers.entries()) {
-      server.start(at === 0 ? { start: 'init' } : { start: 'join', join: this.servers[0]?.address })
-      while (!server.isReady) await this.sleep(200)
-    }
+    await createCluster(this, this.servers)
     await this.withStore(async (store) => {
       await store.admin.alerts.add('ops', { url: alertUrl })
       await store.admin.alerts.add('pulse', { url: heartbeatUrl, heartbeatMs: 30_000 })

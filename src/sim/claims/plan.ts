@@ -16,7 +16,7 @@ export interface Round {
 }
 
 export interface ClaimsPlan {
-  /** The number of disks of each machine. */
+  /** The number of disks of each machine. A witness has none. */
   readonly disks: readonly number[]
   /** How full each filesystem is at the start. */
   readonly percent: number
@@ -30,6 +30,13 @@ export interface ClaimsPlan {
 
 const roundCount = 4
 const threeMachines = [2, 2, 2]
+/** One seed in this many has two servers and a witness. It shares no factor with the number of claims. */
+const pairEvery = 7
+const pairs = [
+  [2, 2, 0],
+  [1, 1, 0],
+  [2, 1, 0],
+]
 
 export function drawClaimsPlan(seed: number): ClaimsPlan {
   const dice = new Seeded(seed).fork('claims')
@@ -47,5 +54,6 @@ export function drawClaimsPlan(seed: number): ClaimsPlan {
     backupMs: dice.pick([30_000, 3_600_000, 3_600_000]),
     rounds: Array.from({ length: roundCount }, round),
   }
+  if (seed % pairEvery === 0) return { ...plan, disks: dice.pick(pairs) }
   return { ...plan, isCoded: plan.disks === threeMachines && plan.roomMiB >= 28 && dice.chance(0.6) }
 }

@@ -1,5 +1,5 @@
 /**
- * One or three machines run the code of `holdfast server` on disks of any fill. In each round, users work, a first
+ * One or three servers, or two and a witness, run the code of `holdfast server` on disks of any fill. In each round, users work, a first
  * fault may strike, and a moment later the judge tests a claim of `status`.
  */
 
@@ -17,7 +17,7 @@ import { type Counts, describeCounts } from '../check/counts.ts'
 import type { SimOptions } from '../cluster/outcome.ts'
 import { bystander, type RunSummary, SimRun } from '../cluster/run.ts'
 import { bucket, type RecoveryContext } from '../recovery/context.ts'
-import { SimServer } from '../recovery/server.ts'
+import { createCluster, SimServer } from '../recovery/server.ts'
 import { MemoryS3 } from '../s3/store.ts'
 import { spaceChunkBytes, spaceDiskSizes } from '../space/plan.ts'
 import { SimNet } from '../world/net.ts'
@@ -77,8 +77,12 @@ export class ClaimsScenario extends SimRun implements RecoveryContext {
   }
 
   connect(): Store {
-    const meta = this.#servers.map(({ address }) => address)
-    return createClient({ ...this.env(bystander('user')), crypto: this.crypto }, { meta, chunkBytes: spaceChunkBytes })
+    const env = { ...this.env(bystander('user')), crypto: this.crypto }
+    return createClient(env, { meta: this.#meta, chunkBytes: spaceChunkBytes })
+  }
+
+  get #meta(): string[] {
+    return this.#servers.flatMap(({ isWitness, address }) => (isWitness ? [] : address))
   }
 
   protected async steps(): Promise<void> {
@@ -87,10 +91,7 @@ export class ClaimsScenario extends SimRun implements RecoveryContext {
   }
 
   async #create(): Promise<void> {
-    for (const [at, server] of this.#servers.entries()) {
-      server.start(at === 0 ? { start: 'init' } : { start: 'join', join: this.#servers[0]?.address })
-      while (!server.isReady) await this.sleep(200)
-    }
+    await createCluster(this, this.#servers)
     await this.#testbed.untilUp()
     await this.#judge.bucket.create()
     await this.#judge.volume.create()
@@ -119,7 +120,7 @@ export class ClaimsScenario extends SimRun implements RecoveryContext {
     const { net, random, masterKey } = this
     this.#s3.createBucket('archive')
     await this.#testbed.store.admin.jobs.create(newArchiveJob('main', this.#access, settings))
-    const meta = this.#servers.map(({ address }) => address)
+    const meta = this.#meta
     const calls = { env: this.env.bind(this), fail: this.fail.bind(this) }
     archiverHost({ ...calls, net, random, meta, prefix: '', keyFiles: [[masterKey]] }, 0, this.#s3, this.crypto).start()
     await this.#testbed.until('a first point', ({ archives }) => Boolean(archives?.[0]?.point))

@@ -46,6 +46,11 @@ export class Servers implements Testbed {
     return this.#servers.filter((server) => !this.#off.has(server))
   }
 
+  /** The running machines that are no witness. */
+  get #serving(): SimServer[] {
+    return this.#running.filter(({ isWitness }) => !isWitness)
+  }
+
   nowMs(): number {
     return epochMs + this.#context.world.nowMs
   }
@@ -66,9 +71,9 @@ export class Servers implements Testbed {
     const running = this.#running
     return this.until('all machines serve', ({ nodes, meta }) =>
       running.every(
-        ({ name, isReady, address }) =>
+        ({ name, isReady, isWitness, address }) =>
           isReady &&
-          nodes.some(({ machine, health }) => machine === name && health === 'up') &&
+          (isWitness || nodes.some(({ machine, health }) => machine === name && health === 'up')) &&
           meta.some((member) => member.address === address && member.reachable && member.role !== 'learner'),
       ),
     )
@@ -106,14 +111,18 @@ export class Servers implements Testbed {
   untilNoticed(): Promise<void> {
     const dead = this.#running.flatMap(({ disks }) => disks.flatMap((disk) => (disk.isDead ? disk.directory.path : [])))
     const off = [...this.#off].map(({ name }) => name)
-    return this.until('status shows the fault', ({ nodes }) =>
-      nodes
-        .filter(({ mode }) => mode !== 'decommissioned')
-        .every(({ machine, health, disks }) =>
-          off.includes(machine)
-            ? health === 'down'
-            : disks.every(({ path, state }) => state !== 'ok' || !dead.includes(path)),
-        ),
+    const witnesses = [...this.#off].flatMap(({ isWitness, address }) => (isWitness ? address : []))
+    return this.until(
+      'status shows the fault',
+      ({ nodes, meta }) =>
+        !meta.some(({ address, reachable }) => reachable && witnesses.includes(address)) &&
+        nodes
+          .filter(({ mode }) => mode !== 'decommissioned')
+          .every(({ machine, health, disks }) =>
+            off.includes(machine)
+              ? health === 'down'
+              : disks.every(({ path, state }) => state !== 'ok' || !dead.includes(path)),
+          ),
     )
   }
 
@@ -152,7 +161,7 @@ export class Servers implements Testbed {
     await this.store.admin.machines.remove(server.name, { timeoutMs: patienceMs })
     for (const name of server.data.names) server.data.at(name).wipe()
     for (const disk of server.disks) disk.swap()
-    server.start({ start: 'join', join: this.#running[0]?.address })
+    server.start({ start: 'join', join: this.#serving[0]?.address })
   }
 
   async loseAndRestoreMetadata(): Promise<void> {
@@ -172,6 +181,6 @@ export class Servers implements Testbed {
   }
 
   exportDisks(names: ExportNames, source: ExportSource): Promise<ExportRun> {
-    return this.exports.run(names, source, this.#random.pick(this.#running))
+    return this.exports.run(names, source, this.#random.pick(this.#serving))
   }
 }

@@ -41,6 +41,8 @@ export class JudgedVolume {
   #mayBeGone = false
   /** An earlier state of the cluster may lack the volume. */
   presentSinceMs = 0
+  /** When the client begins the writes that follow its last flush. */
+  nextFlushMs = 0
   #client: { readonly volume: Volume; readonly work: Promise<unknown>; stop(): void } | undefined
 
   constructor(testbed: Pick<Testbed, 'store' | 'nowMs' | 'sleep'>) {
@@ -71,6 +73,7 @@ export class JudgedVolume {
         }
         await volume.flush({ timeoutMs: callMs })
         for (const write of unflushed.splice(0)) write.flushedMs = this.#testbed.nowMs()
+        this.nextFlushMs = this.#testbed.nowMs() + everyMs
       } catch (error) {
         if (!isExcused(error)) throw error
       }

@@ -47,6 +47,7 @@ import { simulateRoll } from '../roll/scenario.ts'
 import { ArchiveScenario } from '../archive/scenario.ts'
 import { UndoScenario } from '../undo/scenario.ts'
 import { ClaimsScenario } from '../claims/scenario.ts'
+import { PairScenario } from '../pair/scenario.ts'
 import { GrowthScenario } from '../growth/scenario.ts'
 import { checkSummaries } from '../check/summaries.ts'
 
@@ -435,6 +436,7 @@ export async function simulate(options: SimOptions): Promise<SimResult> {
   if (options.archive !== undefined) return await new ArchiveScenario(options, options.archive.crypto).run()
   if (options.undo !== undefined) return await new UndoScenario(options, options.undo.crypto).run()
   if (options.claims !== undefined) return await new ClaimsScenario(options, options.claims.crypto).run()
+  if (options.pair !== undefined) return await new PairScenario(options, options.pair.crypto).run()
   if (options.members === true) return await new MembersScenario(options).run()
   if (options.growth === true) return await new GrowthScenario(options).run()
   if (options.partitions === true) return await new PartitionScenario(options).run()

@@ -36,6 +36,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly undo?: { readonly crypto: Crypto } | undefined
   /** Inflicts the losses that `status` calls protected, and follows the advice. */
   readonly claims?: { readonly crypto: Crypto } | undefined
+  /** Lets two servers and a witness fail and return in every order. */
+  readonly pair?: { readonly crypto: Crypto } | undefined
   /** The faults to choose from. By default the seed selects a subset. */
   readonly faults?: readonly FaultKind[] | undefined
   /** Virtual time during which faults are injected. */

@@ -19,6 +19,11 @@ export const timers: Timers = {
   health: { heartbeatMs: 1000, suspectMs: 3000, downMs: 6000 },
 }
 
+interface Tuning extends Pick<SimContext, 'diskSizes'> {
+  readonly meta: Partial<MetaConfig>
+  readonly metaSilenceMs?: number
+}
+
 export interface RecoveryContext extends Pick<SimContext, 'world' | 'net' | 'random' | 'env' | 'fail'> {
   readonly crypto: Crypto
   /** The operator keeps a copy. */
@@ -27,7 +32,7 @@ export interface RecoveryContext extends Pick<SimContext, 'world' | 'net' | 'ran
   /** The length at which a Raft log is compacted. */
   readonly compactEntries: number
   /** Replaces the small sizes and short times that make most runs cheap. */
-  readonly tuning?: (Pick<SimContext, 'diskSizes'> & { readonly meta: Partial<MetaConfig> }) | undefined
+  readonly tuning?: Tuning | undefined
   /** A fault has put a wrong record into a state. Otherwise no assertion may break, and no check may find a difference. */
   readonly hasWrongRecord?: boolean
   /** Adds a step to the trace, and to the plan that the run prints. */

@@ -16,6 +16,8 @@ export class ServerDisk {
   readonly directory: SimDirectory
   /** The length of each chunk. The bytes of a deleted chunk stay in the extents, so those cannot tell. */
   chunks: Map<ChunkId, number>
+  /** Chunks whose commit has not ended. One that a crash has cut off may be durable. */
+  readonly committing: Set<ChunkId> = new Set()
 
   constructor(directory: SimDirectory, chunks: Iterable<[ChunkId, number]> = []) {
     this.directory = directory
@@ -46,6 +48,7 @@ export class ServerDisk {
   swap(): void {
     Object.assign(this.directory.device, { failWrites: false, failReads: false })
     this.directory.wipe()
+    this.committing.clear()
     this.chunks.clear()
   }
 
@@ -55,8 +58,14 @@ export class ServerDisk {
     return new WatchedEngine(
       await openReopeningDisk({ ...env, ...ports }, { path, nodeId, ...sizes, ...otherSizes, scrub }),
       {
-        committing: () => [],
-        committed: ({ id, length }) => this.chunks.set(id, length),
+        committing: ({ id }) => {
+          this.committing.add(id)
+          return []
+        },
+        committed: ({ id, length }) => {
+          this.committing.delete(id)
+          this.chunks.set(id, length)
+        },
         deleting: (ids) => {
           env.log.debug('chunks deleted', { path, ids: ids.join(' ') })
           for (const id of ids) this.chunks.delete(id)

@@ -121,7 +121,8 @@ export class Operator {
     const anywhere =
       advice?.includes('on one machine') ?? servers.some(({ failure }) => failure?.includes('no cluster'))
     const hasOwn = ({ data }: SimServer): boolean => data.names.includes('meta')
-    if (anywhere) await this.#restore(servers.find(hasOwn) ?? this.#random.pick(servers))
+    const full = servers.filter(({ isWitness }) => !isWitness)
+    if (anywhere) await this.#restore(full.find(hasOwn) ?? this.#random.pick(full))
     else if (advice !== undefined) await this.#restoreAsAdvised(advice)
     else for (const server of servers) server.failure = undefined
   }

@@ -21,7 +21,7 @@ import { bucket, closeAfter, type RecoveryContext } from './context.ts'
 import { type FaultKind, faultKinds, Faults } from './faults.ts'
 import { Operator } from './operator.ts'
 import { describeObjects, Oracle } from './oracle.ts'
-import { endings, SimServer } from './server.ts'
+import { createCluster, endings, SimServer } from './server.ts'
 import { tryCall, User } from './user.ts'
 import { hasWrongRecord, writeWrongRecord } from './wrong-record.ts'
 
@@ -105,10 +105,7 @@ export class RecoveryScenario extends SimRun implements RecoveryContext {
   }
 
   async #create(): Promise<void> {
-    for (const [at, server] of this.#servers.entries()) {
-      server.start(at === 0 ? { start: 'init' } : { start: 'join', join: this.#servers[0]?.address })
-      while (!server.isReady) await this.sleep(200)
-    }
+    await createCluster(this, this.#servers)
     await tryCall(this, (store) => store.buckets.create(bucket))
     // With undo, no delete reaches the garbage collection within a run.
     if (this.options.seed % 2 === 0) await tryCall(this, (store) => store.admin.undo.set({ bucket, periodMs: 0 }))

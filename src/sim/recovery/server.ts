@@ -1,5 +1,6 @@
-/** A machine with a data directory and disks, on which `holdfast server` is started, stopped and killed. */
+/** A machine with a data directory and disks, on which `holdfast server` is started, stopped and killed. One without disks is a witness. */
 
+import type { MetaNode } from '../../meta/meta.ts'
 import { addressOf } from '../../model/address.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { SimProcess } from '../world/clock.ts'
@@ -33,7 +34,7 @@ export class SimServer implements ServerPlace {
 
   constructor(context: RecoveryContext, number: number, diskCount: number) {
     this.#context = context
-    this.name = 'abcde'.charAt(number)
+    this.name = diskCount === 0 ? 'w' : 'abcde'.charAt(number)
     this.host = `10.0.0.${number + 1}`
     this.address = addressOf(this.host, firstPort)
     const random = context.random.fork(this.name)
@@ -43,6 +44,18 @@ export class SimServer implements ServerPlace {
       { length: diskCount },
       (_, i) => new ServerDisk(new SimDirectory(`/${this.name}/disk${i + 1}`, random.fork('disk'), device())),
     )
+  }
+
+  get isWitness(): boolean {
+    return this.disks.length === 0
+  }
+
+  get metaNode(): MetaNode | undefined {
+    return this.#command?.supervisor.metaNode
+  }
+
+  get processes(): readonly SimProcess[] {
+    return this.#command?.supervisor.processes ?? []
   }
 
   get isRunning(): boolean {
@@ -132,5 +145,13 @@ export class SimServer implements ServerPlace {
     // The kernel writes out what a killed process has left in the page cache.
     this.data.copyFrom(this.data.copy())
     for (const disk of this.disks) disk.copyFrom(disk.copy())
+  }
+}
+
+/** The first machine creates the cluster, and the others join it in turn. */
+export async function createCluster(context: RecoveryContext, servers: readonly SimServer[]): Promise<void> {
+  for (const [at, server] of servers.entries()) {
+    server.start(at === 0 ? { start: 'init' } : { start: 'join', join: servers[0]?.address })
+    while (!server.isReady) await context.sleep(200)
   }
 }

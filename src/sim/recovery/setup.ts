@@ -25,7 +25,8 @@ export async function joinCluster(ports: ServerPorts, address: string, metaId?: 
   const { env, signal, data, state } = ports
   const { name, host } = ports.place
   const store = createClient(env, { meta: [address] })
-  const { token } = await closeAfter(store, store.admin.tokens.create({ signal }))
+  const role = ports.place.disks.length === 0 ? 'witness' : 'server'
+  const { token } = await closeAfter(store, store.admin.tokens.create({ role, signal }))
   const owners = ownersOf(await inspectDisks(env, { dir: data.path, disks: ports.diskPaths }), state.current.disks)
   const request = { name, host, port: firstPort, s3Names: [], metaId, ...owners }
   const enrollment = await Enrollment.join(ports.security, { address, token, request, listenHost: host, signal })

@@ -77,6 +77,10 @@ export class SimSupervisor implements MetaProcess {
     host.paused = true
   }
 
+  get processes(): SimProcess[] {
+    return this.#hosts.filter(({ alive }) => alive)
+  }
+
   killAll(): void {
     for (const host of this.#hosts) this.#kill(host)
   }
@@ -192,7 +196,9 @@ export class SimSupervisor implements MetaProcess {
       const engines = await Promise.all(
         disks.map((disk) => disk.open(env, child.host, id, this.#context.tuning?.diskSizes)),
       )
-      const times = { heartbeatMs: timers.health.heartbeatMs, metaSilenceMs: timers.health.suspectMs }
+      const { tuning } = this.#context
+      const { heartbeatMs, suspectMs } = tuning?.meta.health ?? timers.health
+      const times = { heartbeatMs, metaSilenceMs: tuning?.metaSilenceMs ?? suspectMs }
       const config = { id, zone, machine, advertise, meta, faults, ...times, acceptsEmpty: acceptsEmpty() }
       const node = createStorageNode(env, engines, config, exit)
       child.node = node

@@ -187,8 +187,9 @@ interface StreamNet {
   readonly faults: { readonly lossRate: number }
   listenerAt(address: string): { host: SimProcess; streams: Map<string, StreamBinding> } | undefined
   isCut(from: SimProcess, to: SimProcess): boolean
-  isDropped(client: SimProcess, server: SimProcess | undefined): boolean
+  isDropped(client: SimProcess, server: SimProcess | undefined, address: string): boolean
   delayMs(): number
+  travelMs(client: SimProcess, address: string): number
   forget(stream: SimStream): void
 }
 
@@ -237,7 +238,10 @@ export class SimStream {
   /** Runs `arrive` at the other side after everything that was sent before. */
   #pass(from: StreamEnd, arrive: () => void): void {
     const direction = this.#direction(from)
-    const at = Math.max(this.world.nowMs + this.#net.delayMs(), direction.lastArrivalMs)
+    const at = Math.max(
+      this.world.nowMs + this.#net.travelMs(this.clientEnd.host, this.#address),
+      direction.lastArrivalMs,
+    )
     direction.lastArrivalMs = at
     const label = `${from.host.id}>${this.#address} ${this.#method.path}`
     this.world.after(at - this.world.nowMs, label, this.#peerProcess(from), () => {
@@ -277,7 +281,7 @@ export class SimStream {
   }
 
   get #isDropped(): boolean {
-    return this.#net.isDropped(this.clientEnd.host, this.#peerProcess(this.clientEnd))
+    return this.#net.isDropped(this.clientEnd.host, this.#peerProcess(this.clientEnd), this.#address)
   }
 
   #retransmit(delayMs: number): void {

@@ -26,6 +26,14 @@ export interface NetFaults {
   readonly duplicateRate: number
 }
 
+/** The ways between machines, whichever processes run on them. Each answer holds for both directions. */
+export interface Links {
+  /** Added to the delay of each message. */
+  delayMs(client: SimProcess, address: string): number
+  /** True if packets vanish without an error. */
+  isDown(client: SimProcess, address: string): boolean
+}
+
 type AnyMethod = Method<unknown, unknown, unknown, unknown>
 type UnaryHandler = (request: unknown, context: { signal: AbortSignal; peer: string }) => Promise<unknown>
 
@@ -57,6 +65,7 @@ class Listener implements NetServer {
 /** A unary call that waits for its answer. */
 interface PendingCall {
   readonly client: SimProcess
+  readonly address: string
   server: SimProcess | undefined
   /** It arrives twice. */
   twice: boolean
@@ -69,6 +78,7 @@ export class SimNet {
   readonly world: World
   readonly random: Seeded
   faults: NetFaults
+  links: Links | undefined
   readonly #listeners = new Map<string, Listener>()
   /** Directed links that carry nothing now, as `from>to`. */
   readonly #cuts = new Set<string>()
@@ -103,7 +113,8 @@ export class SimNet {
     this.#drops.add(`${client.id}>${server.id}`)
   }
 
-  isDropped(client: SimProcess, server: SimProcess | undefined): boolean {
+  isDropped(client: SimProcess, server: SimProcess | undefined, address: string): boolean {
+    if (this.links?.isDown(client, address) === true) return true
     return this.#drops.size > 0 && this.#drops.has(`${client.id}>${server?.id}`)
   }
 
@@ -147,6 +158,11 @@ export class SimNet {
     return delayMinMs - Math.log(1 - this.random.unit()) * delayMeanMs
   }
 
+  /** The delay of a message on a connection from `client` to `address`. */
+  travelMs(client: SimProcess, address: string): number {
+    return this.delayMs() + (this.links?.delayMs(client, address) ?? 0)
+  }
+
   /** The client port of a process. */
   client(host: SimProcess): NetClient {
     return {
@@ -181,6 +197,7 @@ export class SimNet {
     const reply = await new Promise<Uint8Array>((resolve, reject) => {
       const call: PendingCall = {
         client: host,
+        address,
         server: undefined,
         twice: false,
         abort: new AbortController(),
@@ -218,13 +235,15 @@ export class SimNet {
     call.twice = times > 1
     for (let i = 0; i < times; i++) {
       const target = this.listenerAt(address)
-      if (this.isDropped(call.client, target?.host)) return
+      if (this.isDropped(call.client, target?.host, address)) return
       if (target !== undefined && (this.isCut(call.client, target.host) || this.random.chance(this.faults.lossRate))) {
         if (i === 0) this.#lose(call, target.host)
         continue
       }
       const label = `${call.client.id}>${address} ${method.path}`
-      this.world.after(this.delayMs(), label, target?.host, () => this.#arrive(call, address, method, bytes))
+      this.world.after(this.travelMs(call.client, address), label, target?.host, () =>
+        this.#arrive(call, address, method, bytes),
+      )
       if (target === undefined) return
       call.server = target.host
     }
@@ -260,13 +279,13 @@ export class SimNet {
     method: AnyMethod,
     outcome: { reply: Uint8Array } | { error: StoreError },
   ): void {
-    if (this.isDropped(call.client, server)) return
+    if (this.isDropped(call.client, server, call.address)) return
     if (this.isCut(server, call.client) || this.random.chance(this.faults.lossRate)) {
       this.#lose(call, server)
       return
     }
     const label = `${server.id}>${call.client.id} answer ${method.path}`
-    this.world.after(this.delayMs(), label, call.client, () => call.settle(outcome))
+    this.world.after(this.travelMs(call.client, call.address), label, call.client, () => call.settle(outcome))
   }
 
   /** Loses a message: either the connection breaks soon, or the caller waits until its deadline. */

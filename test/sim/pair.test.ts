@@ -28,6 +28,10 @@ describe('sim: two servers and a witness', function () {
     expect(metaConfig(loadConfig(metaOptions, { flags, environment: {} }))).to.deep.include(defaultSettings)
   })
 
+  it('gets no old status from a leader that was frozen', async () => {
+    expect(await run(78)).to.include('freeze of a, power cut of b without a promise, a returns')
+  })
+
   it('serves through a power cut of each server in turn', async () => {
     const steps = (['a', 'b'] as const).flatMap((machine) => [
       { machine, fault: 'power cut' as const, waitMs: 6000 },

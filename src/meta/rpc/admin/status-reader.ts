@@ -6,6 +6,7 @@
 import { StoreError } from '../../../model/errors.ts'
 import { logFaults } from '../../../model/members/log-faults.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import type { Replicator } from '../../common/types.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { erasureTotals } from '../../control/status/erasure-totals.ts'
 import type { MetaMachine } from '../../state/machine.ts'
@@ -17,6 +18,7 @@ const hungWaitMs = 500
 
 type Sources = StatusSources & {
   readonly machine: Pick<MetaMachine, 'queries'>
+  readonly replicator: Pick<Replicator, 'barrier'>
   readonly control: { readonly stalls?: Pick<StallWatch, 'findings'> }
 }
 
@@ -36,6 +38,8 @@ export class StatusReader {
   async read(leader: Leadership, rights?: Rights): Promise<holdfast.v1.StatusReply.$Properties> {
     const { id, peers } = this.#sources.replicator.status()
     const fault = peers.find((peer) => peer.id === id)?.logFault
+    // A leader that was frozen would call the loss of a machine protected, although its successor writes alone.
+    if (fault === undefined && leader.topology.pair.hasWitness) await this.#sources.replicator.barrier()
     const scan = this.#scan(leader)
     await (fault === undefined ? scan : leader.context.within(hungWaitMs, scan).catch(() => leader.context.check()))
     if (this.#last === undefined) {

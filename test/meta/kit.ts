@@ -8,6 +8,7 @@ import { encodeCommand } from '../../src/core/meta/schema/commands.ts'
 import { StoreError } from '../../src/model/errors.ts'
 import type { ReplicaState } from '../../src/model/states.ts'
 import type { CallContext, Duplex, Method, NetServer, Traffic } from '../../src/ports/net.ts'
+import { noPair } from '../../src/meta/control/alone/pair.ts'
 import type { Leadership } from '../../src/meta/control/leadership.ts'
 import type { AwaitedDisk } from '../../src/meta/control/reconcile/reconcile.ts'
 import type { HeldBack } from '../../src/meta/control/reconcile/strays.ts'
@@ -97,6 +98,7 @@ class FakeControl {
         scans: { during: (_: unknown, work: () => unknown) => work() },
       },
       topology: {
+        pair: noPair,
         limited: (requested: number) => requested,
         members: { count: { machine: new Set(this.machines).size, node: 4, disk: 4 } },
         locationOf: (disk: number) => ({ disk, node: `n${disk}`, machine: this.machines.charAt(disk - 1) }),

@@ -21,7 +21,7 @@ const prefixes = {
   read: { stripes: 'Z' },
   dropped: {
     history: 'Cn Ce Cs Ch Co 1c j 0',
-    machines: 'n k i G L S 1m 1t 1p 1D',
+    machines: 'n k i G L S 1m 1t 1p 1w 1D',
     replicas: 'd s v x H I Q 3 1F',
     garbage: 't g ~',
     writers: 'l u O y Jl',

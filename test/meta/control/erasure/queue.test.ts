@@ -5,6 +5,7 @@ import type { ConversionRecord } from '../../../../src/core/meta/conversion/sche
 import { conversionOf } from '../../../../src/meta/control/erasure/queue-reader.ts'
 import { bucket, chunkBytes, onStripes, StripeCluster } from '../../../support/stripes.ts'
 import { type Step, withSteps } from './kit.ts'
+import { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 
 function queueOf(cluster: StripeCluster): ConversionRecord | undefined {
   const context = cluster.leader && cluster.leadership.context
@@ -20,18 +21,23 @@ function untilEmpty(cluster: StripeCluster): Promise<void> {
 
 /** Restarts the meta node. The result counts the object records that its next term lists. */
 async function restart(cluster: StripeCluster): Promise<{ objects: number }> {
-  cluster.metas[0]!.crash()
-  cluster.metas[0]!.start()
-  await cluster.until('there is a leader', () => cluster.leader !== undefined, 10_000, 1)
-  const { queries } = cluster.leadership.context
-  const objects = queries.objects.bind(queries)
   const read = { objects: 0 }
-  queries.objects = async (...args) => {
-    const found = await objects(...args)
-    read.objects += found.length
-    return found
+  // oxlint-disable-next-line typescript/unbound-method
+  const { insist } = LeaderContext.prototype
+  cluster.metas[0]!.crash()
+  // This is the first step of a term. The walk can end less than a millisecond later.
+  LeaderContext.prototype.insist = function (this: LeaderContext, ...step) {
+    LeaderContext.prototype.insist = insist
+    const objects = this.queries.objects.bind(this.queries)
+    this.queries.objects = async (...args) => {
+      const found = await objects(...args)
+      read.objects += found.length
+      return found
+    }
+    return insist.apply(this, step)
   }
-  await cluster.ready()
+  cluster.metas[0]!.start()
+  await cluster.ready().finally(() => (LeaderContext.prototype.insist = insist))
   return read
 }
 

@@ -99,6 +99,7 @@ class FakeControl {
       },
       topology: {
         pair: noPair,
+        writeMembers: { machine: new Set(this.machines).size, node: 4 },
         limited: (requested: number) => requested,
         members: { count: { machine: new Set(this.machines).size, node: 4, disk: 4 } },
         locationOf: (disk: number) => ({ disk, node: `n${disk}`, machine: this.machines.charAt(disk - 1) }),

@@ -10,7 +10,7 @@ const acksMax = 2
 
 export interface StorageMachine {
   readonly name: string
-  /** Its disks that have not failed, including those of a node that is down. */
+  /** Its disks that could take a put. */
   readonly disks: number
   /** `present`: only lack of space could keep one of its disks from taking a put. `unknown`: the leader is new. */
   readonly presence: 'present' | 'away' | 'unknown'
@@ -44,6 +44,8 @@ export function aloneAcks(disks: number): number {
 export function nextAloneStep(facts: AloneFacts): AloneStep | undefined {
   const { hasWitness, machines, periods } = facts
   const writing = periods.find(({ isWriting }) => isWriting)
+  const removed = periods.find((one) => one !== writing && !machines.some(({ name }) => name === one.machine))
+  if (removed !== undefined) return { machine: removed.machine, state: 'copied', acks: removed.acks }
   if (writing !== undefined) return whileWriting(facts, writing)
   const survivor = machines.find(({ presence }) => presence === 'present')
   if (hasWitness && survivor && machines.length === 2 && machines.some(({ presence }) => presence === 'away'))

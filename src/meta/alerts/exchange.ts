@@ -67,6 +67,7 @@ export class AlertExchange implements AlertStatus {
       const observation = observationOf(
         await readStatus(),
         leader.processes.down().map(({ name }) => name),
+        leader.processes.maintainedWitnesses,
       )
       return {
         body: JSON.stringify({ ...reply, observation: withStoppedServers(observation, stoppedServers(leader)) }),

@@ -38,8 +38,8 @@ function subjectsOf(status: Status): Partial<Record<HealthCodeName, readonly Sub
   }
 }
 
-/** `down` has the machines of the MACHINE_DOWN findings, in their order. */
-export function observationOf(status: Status, down: readonly string[]): Observation {
+/** `down` has the machines of the MACHINE_DOWN findings, in their order. `witnesses` has those in maintenance. */
+export function observationOf(status: Status, down: readonly string[], witnesses: readonly string[] = []): Observation {
   const findings = [...(status.codes ?? []), ...(status.notices ?? [])]
   const hasDrill = findings.some(({ code }) => code === 'DRILL_RUNNING')
   const known = subjectsOf(status)
@@ -49,7 +49,9 @@ export function observationOf(status: Status, down: readonly string[]): Observat
     const machine = (code === 'MACHINE_DOWN' && down[position]) || ''
     // Writing alone is as planned as the absence of the other machine.
     const about = (id: string): string | null | undefined =>
-      code === 'WRITING_ALONE' ? status.nodes?.find((node) => node.machine !== id)?.machine : ''
+      code === 'WRITING_ALONE'
+        ? status.nodes?.find((node) => node.machine !== id && node.mode !== 'decommissioned')?.machine
+        : ''
     const own = (finding as HealthFinding).subjects?.map((id) =>
       named({ id: id.slice(0, 128), machine: about(id) ?? '' }),
     )
@@ -72,7 +74,10 @@ export function observationOf(status: Status, down: readonly string[]): Observat
   return {
     summary: (status.summary ?? '').slice(0, syncLimits.summaryMax),
     conditions: conditions.toSorted((a, b) => isFurther(a) - isFurther(b)).slice(0, syncLimits.conditionsMax),
-    maintained: (status.nodes ?? []).flatMap(({ mode, machine }) => (mode === 'maintenance' && machine) || []),
+    maintained: [
+      ...witnesses,
+      ...(status.nodes ?? []).flatMap(({ mode, machine }) => (mode === 'maintenance' && machine) || []),
+    ],
     reporting: (status.nodes ?? []).flatMap(
       ({ health, disks, machine }) => (health === 'up' && disks?.some(({ unheard }) => !unheard) && machine) || [],
     ),

@@ -9,12 +9,13 @@ import { majority } from '../../model/limits.ts'
 
 /**
  * Any revocation stops the machine's meta node while it still counts as a voter, so the others must be a majority of
- * all. Throws CONDITION_FAILED.
+ * all. `isSolo`: the other server lacks the newest entries, so the witness would not elect it. Throws CONDITION_FAILED.
  */
 export function checkQuorumSurvives(
   machines: readonly MachineRecord[],
   members: ClusterFacts['members'],
   node: MachineNode,
+  isSolo = false,
 ): void {
   const machine = machineOfNode(machines, node)
   const voters = members.filter(({ role }) => role !== 'learner')
@@ -24,9 +25,11 @@ export function checkQuorumSurvives(
   const isStopping = (id: string): boolean =>
     machines.some(({ member, isRevoked, lostMember }) => member?.id === id && (isRevoked || lostMember))
   const down = others.filter(({ id, downMs }) => downMs !== undefined || isStopping(id)).map(({ id }) => id)
-  if (others.length - down.length >= majority(voters.length)) return
-  const advice =
-    others.length < majority(voters.length)
+  const hasMajority = others.length - down.length >= majority(voters.length)
+  if (hasMajority && !isSolo) return
+  const advice = hasMajority
+    ? 'wait until both servers have the newest metadata'
+    : others.length < majority(voters.length)
       ? 'join server machines until there are three meta members'
       : `bring back or remove ${down.join(', ')} first`
   const problem = `that stops the meta node of machine ${machine.name}, and the cluster would lose its quorum`

@@ -6,6 +6,7 @@ import type { Leadership } from '../control/leadership.ts'
 import type { RaftReplicator } from '../common/raft-replicator.ts'
 import { type MachineFacts, resolveMachines } from '../../core/machines/resolve.ts'
 import { unnamedMachine } from '../../model/disks/machine.ts'
+import { hostOfWitness } from '../control/machines/meta-locations.ts'
 
 /** The clock of a storage node that is silent for longer may have been set since. */
 const heardMaxMs = 5000
@@ -13,7 +14,8 @@ const heardMaxMs = 5000
 /** `clock` is this machine's own. Its reading comes first. */
 export function readClocks(clock: Clock, replicator: RaftReplicator, leader: Leadership | undefined): Reading[] {
   const raft = replicator.status()
-  const reportOf = (node: string): MachineFacts['report'] => raft.peers.find(({ id }) => id === node)?.machine
+  const reportOf = (node: string): MachineFacts['report'] =>
+    (hostOfWitness(raft.peers, node) ?? raft.peers.find(({ id }) => id === node))?.machine
   const heard: (Omit<Reading, 'machine'> & { readonly facts: MachineFacts })[] = []
   for (const node of new Set([raft.id, ...raft.peers.map(({ id }) => id)])) {
     const timeMs = node === raft.id ? clock.wallMs() : replicator.wallMsOf(node)

@@ -40,9 +40,15 @@ export function isOnlyMember({ member, members }: Pick<Assignment, 'member' | 'm
 
 export const witnessReturns = 'No data is lost. The witness returns under a new id as soon as both servers run'
 
+/** This server may have written alone, and the other one's intact metadata is then the older. */
+export function besideWitness(dir: string, { witnesses = [] }: Partial<Pick<Assignment, 'witnesses'>>): string[] {
+  const advice = `If the other server says that this one has newer changes, stop it, and run "${restoreCommand(dir)}" here`
+  return witnesses.length === 0 ? [] : [advice]
+}
+
 export function lostLine(
   dir: string,
-  assignment: Pick<Assignment, 'member' | 'members'> & Partial<Pick<Assignment, 'role'>>,
+  assignment: Pick<Assignment, 'member' | 'members'> & Partial<Pick<Assignment, 'role' | 'witnesses'>>,
 ): string {
   const problem = `the data of meta node ${assignment.member?.id} is missing from ${dir}/${metaName}`
   if (assignment.role === 'witness') return `${problem}. ${witnessReturns}`
@@ -52,6 +58,7 @@ export function lostLine(
   }
   return [
     `${problem}. It is replaced if the other members are a majority, so start their machines first`,
+    ...besideWitness(dir, assignment),
     `If a majority has lost its data, run "${restoreCommand(dir)}" on one machine, if possible one that still has its own`,
   ].join('. ')
 }

@@ -13,7 +13,7 @@ import { StoreError } from '../../model/errors.ts'
 import { restoreCommand } from '../../model/history/restore-commands.ts'
 import type { BackupDisk } from '../backups/disk.ts'
 import type { DataDirectory } from '../directories.ts'
-import { isOnlyMember, metaName, witnessReturns } from '../member/meta-directory.ts'
+import { besideWitness, isOnlyMember, metaName, witnessReturns } from '../member/meta-directory.ts'
 import { catchUp } from './catch-up.ts'
 import { recoverAfterLoss, repairDirectory, repairIdentity } from './repair.ts'
 import { orDamage } from './repair-state.ts'
@@ -91,6 +91,7 @@ export async function prepareMetadata(options: PrepareOptions): Promise<string |
   }
   return [
     `${problem}. This member is replaced if the others are a majority, so start their machines first`,
+    ...besideWitness(data.path, assignment),
     `If they are no majority, ${restore} on one machine, if possible one whose meta directory is intact`,
   ].join('. ')
 }

@@ -104,7 +104,7 @@ export class AloneControl {
     return [...groupedBy(counted, 'machine')].map(([name, disks]) => {
       const all = disks.map(presenceOf)
       const presence = (['present', 'unknown'] as const).find((one) => all.includes(one)) ?? 'away'
-      return { name, disks: workingDisks(disks, name), presence }
+      return { name, disks: workingDisks(topology, name), presence }
     })
   }
 

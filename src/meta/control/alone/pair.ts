@@ -5,7 +5,9 @@ import type { AlonePeriod } from '../../../core/meta/alone/schema.ts'
 import type { RecordReader } from '../../../core/meta/objects/versions.ts'
 import type { FailureDomains } from '../../../core/placement/spread.ts'
 import type { MemberCounts } from '../../../model/disks/counted-replicas.ts'
-import { comesBack, type DiskView } from '../nodes/views.ts'
+import type { DiskNumber, NodeId } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
+import { comesBack, type DiskView, isLeaving, type NodeView } from '../nodes/views.ts'
 
 export interface Pair {
   readonly hasWitness: boolean
@@ -30,11 +32,19 @@ export function aloneMembers(machine: string, acks: number): MemberCounts {
   return { machine: 1, node: 1, alone: { machine, acks } }
 }
 
-/** A disk that has failed is left out, so that the machine can write alone although that disk was not replaced. */
-export function workingDisks(disks: Iterable<DiskView>, machine: string): number {
-  const works = (disk: DiskView): boolean =>
-    comesBack(disk) && disk.record.state !== 'read-only' && disk.record.drain === undefined
-  return [...disks].filter((disk) => disk.machine === machine && works(disk)).length
+/** A disk that is failed, down or full is left out, so that puts go on as long as the machine can take them. */
+export function workingDisks(
+  { disks, nodes }: { disks: ReadonlyMap<DiskNumber, DiskView>; nodes: ReadonlyMap<NodeId, NodeView> },
+  machine: string,
+): number {
+  return [...disks.values()].filter((disk) => {
+    const node = nodes.get(disk.record.node)
+    if (node?.machine !== machine || node.health === 'down' || isLeaving(disk, node)) return false
+    const roomBytes = disk.freeForNewBytes + disk.compactableBytes + disk.undoBytes
+    return (
+      comesBack(disk) && disk.record.state !== 'read-only' && (roomBytes >= limits.chunkBytesMax || disk.expectsRoom)
+    )
+  }).length
 }
 
 export function mayWriteAlone({ pair, members }: { pair: Pair; members: FailureDomains }): boolean {

@@ -43,3 +43,13 @@ export function locateMetaNodes(topology: Topology, peers: readonly PeerStatus[]
     }
   })
 }
+
+/**
+ * The full member on whose kernel a witness runs, whatever names the two were given. They then fail together and share a clock.
+ * Undefined if the operator has put several full members on that kernel, and so treats it as several machines.
+ */
+export function hostOfWitness(peers: readonly PeerStatus[], id: NodeId): PeerStatus | undefined {
+  const boot = peers.find((peer) => peer.id === id && peer.role === 'witness')?.machine?.boot ?? ''
+  const hosts = peers.filter(({ role, machine }) => role !== 'witness' && boot !== '' && machine?.boot === boot)
+  return hosts.length === 1 ? hosts[0] : undefined
+}

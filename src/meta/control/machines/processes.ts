@@ -88,10 +88,20 @@ export class MachineProcesses {
     const isTracked = (machine: MachineId): boolean =>
       incidents.machineSinceMs(machine) !== undefined ||
       this.#context.points.machines().some(({ name }) => name === machine)
-    return downMachines(all, isTracked).map((name) => {
+    const maintained = this.maintainedWitnesses
+    const names = downMachines(all, isTracked).filter((name) => !maintained.includes(name))
+    return names.map((name) => {
       const processes = all.filter(({ machine }) => machine === name)
       return { name, processes, sinceMs: incidents.machineSinceMs(name) ?? this.#lastSignMs(processes) }
     })
+  }
+
+  /** A witness has no storage node whose mode could show its maintenance. */
+  get maintainedWitnesses(): string[] {
+    const { points, env } = this.#context
+    return points
+      .machines()
+      .flatMap(({ name, maintenanceUntilMs = 0 }) => (maintenanceUntilMs > env.clock.wallMs() ? name : []))
   }
 
   samples(): Sample[] {

@@ -12,7 +12,7 @@ import type { Repair } from '../repair/repair.ts'
 import { type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { dataTolerance } from '../status/data-tolerance.ts'
 import { SharedDrives } from './shared-drives.ts'
-import { locateMetaNodes } from './meta-locations.ts'
+import { hostOfWitness, locateMetaNodes } from './meta-locations.ts'
 import { machineNotices } from './notices.ts'
 
 const refreshMs = 5000
@@ -62,7 +62,12 @@ export class ToleranceReport {
     const found = isEmpty ? this.#ofNewData() : { disks: disk, machines: machine, zones: zone }
     // The next put may exist on one machine only, even if no chunk does so now.
     const data = drives.tolerance(topology.pair.periods.length > 0 ? { ...found, machines: 0, zones: 0 } : found)
-    const voters = meta.filter(({ votes }) => votes)
+    const voters = meta
+      .filter(({ votes }) => votes)
+      .map((voter) => {
+        const { machine, zone } = meta.find(({ id }) => id === hostOfWitness(peers, voter.id)?.id) ?? voter
+        return { ...voter, machine, zone }
+      })
     this.#last = combineTolerance(data, quorumTolerance(voters, solo))
     const storage = this.#members().map(({ machine, record }) => ({
       machine,

@@ -56,6 +56,7 @@ function layoutOf(topology: Topology, { k, m, unit }: PlacedScheme, disks: reado
 }
 
 function isOff({ version, config }: LeaderContext, topology: Topology, copies: number): boolean {
+  if (topology.pair.writing !== undefined) return true
   return version < codedWritesVersion || config.placement.scatterWidth > 0 || topology.limited(copies) < copies
 }
 

@@ -302,9 +302,6 @@ export function refusedWithout(
   const remaining = leaves
     ? new FailureDomains(members.nodes.filter(({ node }) => !ids.includes(node))).count
     : writeMembers
-  const after =
-    survivor === undefined
-      ? remaining
-      : aloneMembers(survivor, aloneAcks(workingDisks(topology.disks.values(), survivor)))
+  const after = survivor === undefined ? remaining : aloneMembers(survivor, aloneAcks(workingDisks(topology, survivor)))
   return whyWith((node) => !without.includes(node) && active(node), after)
 }

@@ -28,5 +28,8 @@ export async function checkNotBehindWitness({ replicator, machine }: Deps, net: 
   const others = peers.flatMap((peer) => (peer.id === id || peer === witness ? [] : (nameOf(peer.id) ?? peer.id)))
   const other = others.join(' or ') || 'another server'
   const choice = `start ${other}, or restore on ${nameOf(id) ?? id} and lose all since ${formatDate(machine.applied().timeMs)}`
-  throw new StoreError('NOT_LEADER', `${other} has newer changes: ${choice}`, { details: { reason: 'newer-changes' } })
+  const lost = `If ${other} has lost only its metadata, restore there, because its disks have those changes`
+  throw new StoreError('NOT_LEADER', `${other} has newer changes: ${choice}. ${lost}`, {
+    details: { reason: 'newer-changes' },
+  })
 }

@@ -36,7 +36,12 @@ export function createSecurityCalls(
       if (points.machines().length === 0) return await finish(proposeTo(deps, command, ticket, caller))
       const { members } = await deps.control.loadedLeader()
       return await members.changing.run(() => {
-        checkQuorumSurvives(points.machines(), members.facts().members, { role, id: node })
+        checkQuorumSurvives(
+          points.machines(),
+          members.facts().members,
+          { role, id: node },
+          deps.replicator.status().solo,
+        )
         return finish(proposeTo(deps, command, ticket, caller))
       })
     },

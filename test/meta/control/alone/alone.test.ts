@@ -3,7 +3,9 @@
 import { expect } from 'chai'
 import { emptyBytes } from '../../../../src/base/bytes.ts'
 import type { MetaConfig } from '../../../../src/config/types.ts'
+import type { RaftReplicator } from '../../../../src/meta/common/raft-replicator.ts'
 import { machineRefusal } from '../../../../src/meta/rpc/data/commit-machines.ts'
+import { readClocks } from '../../../../src/meta/time/readings.ts'
 import type { WriteConcern } from '../../../../src/model/states.ts'
 import { type FakeNode, hex } from '../fake-node.ts'
 import { ControlWorld } from '../world.ts'
@@ -89,13 +91,69 @@ describe('controllers: one of two servers writes alone', () => {
     expect([await isAccepted([3]), await isAccepted([1, 3])]).to.eql([false, true])
   })
 
-  it('takes them on its only working disk', async () => {
+  for (const [what, spoil] of [
+    ['has failed', (node: FakeNode) => void (node.state = 'failed')],
+    ['is full', (node: FakeNode) => void (node.freeForNewBytes = 0)],
+    ['is down', (node: FakeNode) => node.kill()],
+  ] as const) {
+    it(`takes them on one disk if the other ${what}`, async () => {
+      await start('aabb')
+      spoil(world.node(4))
+      await world.advance(3000)
+      kill('a')
+      await world.until('b writes alone', () => writer() === 'b')
+      expect(await isAccepted([3])).to.equal(true)
+    })
+  }
+
+  it('forgets the period of a server that was removed', async () => {
     await start('aabb')
-    world.node(4).state = 'failed'
-    await world.advance(2000)
     kill('a')
     await world.until('b writes alone', () => writer() === 'b')
-    expect(await isAccepted([3])).to.equal(true)
+    kill('b')
+    revive('a')
+    await world.until('a writes alone', () => writer() === 'a')
+    for (const { id } of nodesOn('b')) await world.propose({ kind: 'remove', node: id, disk: 0 })
+    await world.until('only its own period is left', () => leader().topology.pair.periods.length === 1, 5000)
+    expect(writer()).to.equal('a')
+  })
+
+  it("counts a witness on a server's kernel as that server", async () => {
+    await start('aabb')
+    const survivesWith = async (boot: string) => {
+      const state = { reachable: true, match: 0, versionMax: 7, lowSpace: false }
+      world.peers = ['a', 'b', 'w'].map((name) => ({
+        id: name,
+        addresses: [`${name}:1`],
+        role: name === 'w' ? 'witness' : 'follower',
+        machine: { name, declared: true, boot: name === 'w' ? boot : name },
+        ...state,
+      }))
+      const raft = { status: () => ({ id: 'a', peers: world.peers }), wallMsOf: () => 1 } as unknown as RaftReplicator
+      const clocks = new Set(readClocks(world.clock, raft, undefined).map(({ machine }) => machine))
+      return [(await world.control.status()).tolerance?.metadata?.machines, clocks.size]
+    }
+    expect([await survivesWith('w'), await survivesWith('b')]).to.eql([
+      [1, 3],
+      [0, 2],
+    ])
+  })
+
+  it('calls a witness in maintenance planned, and not down', async () => {
+    await start('aabb')
+    const state = { match: 0, versionMax: 7, lowSpace: false, role: 'follower' } as const
+    world.peers = ['a', 'b', 'w'].map((name) => {
+      const machine = { name, declared: true, boot: name }
+      return { id: name, addresses: [`${name}:1`], reachable: name !== 'w', machine, ...state }
+    })
+    const down = (): string[] =>
+      leader()
+        .processes.down()
+        .map(({ name }) => name)
+    await world.until('it is down', () => down().includes('w'))
+    const untilMs = world.clock.wallMs() + 60_000
+    await world.propose({ kind: 'maintainWitness', publicKey: Uint8Array.of(1), untilMs })
+    expect([down(), leader().processes.maintainedWitnesses]).to.eql([[], ['w']])
   })
 
   it('begins when the only disk of a running server fails, and not when it is full', async () => {

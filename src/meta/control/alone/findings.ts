@@ -21,9 +21,12 @@ function bytesOnlyOn({ disks }: Topology, { chunks }: PlacementCounts, machine: 
   return bytes
 }
 
+function isAway(machine: string, machines: readonly StorageMachine[]): boolean {
+  return machines.some(({ name, presence }) => name === machine && presence === 'away')
+}
+
 function adviceFor({ machine, isWriting }: AlonePeriod, machines: readonly StorageMachine[]): string {
-  if (machines.some(({ name, presence }) => name === machine && presence === 'away'))
-    return `start ${machine}, because those objects cannot be read without it`
+  if (isAway(machine, machines)) return `start ${machine}, because those objects cannot be read without it`
   if (!isWriting) return `keep ${machine} running until repair has copied them`
   const other = machines.find(({ name }) => name !== machine)
   return `keep ${machine} running, and ${other === undefined ? 'join a second server' : `bring ${other.name} or its disks back`}`
@@ -40,7 +43,9 @@ export async function aloneFindings(
     const { machine, sinceMs, isWriting } = period
     const since = `${formatDate(sinceMs).slice(0, 19).replace('T', ' ')} UTC`
     const amount = counts === undefined ? 'its new objects' : showBytes(bytesOnlyOn(topology, counts, machine))
-    const cause = `machine ${machine} ${isWriting ? 'writes alone since' : 'wrote alone from'} ${since}; ${amount} exist only there`
+    // The period stays open while no server takes puts.
+    const state = isWriting && !isAway(machine, machines) ? 'writes alone since' : 'wrote alone from'
+    const cause = `machine ${machine} ${state} ${since}; ${amount} exist only there`
     const text = withAdvice(cause, adviceFor(period, machines))
     return { code: 'WRITING_ALONE', severity: 'warning', subjects: [machine], ...text }
   })

@@ -273,6 +273,16 @@ describe('controllers: one of two servers writes alone', () => {
     expect([world.copied, await impactOf('b')]).to.eql([[fresh], harmless])
   })
 
+  it('does not say that a server writes alone while its own disks are away too', async () => {
+    await start('aabb')
+    kill('a')
+    await world.until('b writes alone', () => writer() === 'b')
+    await store([3, 4])
+    kill('b')
+    await world.advance(12_000)
+    expect((await finding())?.summary).to.match(/^machine b wrote alone from .*start b, because/)
+  })
+
   it('keeps the period of each server when they fail in turn, also across an election', async () => {
     await start('aabb')
     kill('a')

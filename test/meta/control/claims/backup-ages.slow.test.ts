@@ -32,6 +32,12 @@ async function setClocks(cluster: StripeCluster, offsetMs: number): Promise<void
   await cluster.sleep(15_000)
 }
 
+/** Waits for the successor. One that takes office while the clocks jump sees no majority, and leaves the time unconfirmed. */
+async function changeLeader({ store }: StripeCluster): Promise<void> {
+  await store.admin.meta.transfer()
+  await store.admin.status()
+}
+
 /** The notice's text, or an empty one. The metric and the JSON must agree with it, and the verdict must ignore it. */
 async function finding(cluster: StripeCluster): Promise<string> {
   const { notices, codes, lastBackup } = await cluster.store.admin.status()
@@ -51,7 +57,7 @@ describe('the age of backups', () => {
       assert.equal((await cluster.store.admin.status()).lastBackup, null)
       const { index } = await backUp(cluster, { keepMs: 0 })
       const before = (await cluster.store.admin.status()).lastBackup
-      await cluster.store.admin.meta.transfer()
+      await changeLeader(cluster)
       await setClocks(cluster, 25 * hourMs)
       const status = await cluster.store.admin.status()
       assert.deepEqual({ ...status.lastBackup, ageMs: 0 }, { ...before, index, ageMs: 0, replicated: true })
@@ -75,7 +81,7 @@ describe('the age of backups', () => {
       await cluster.put('a', 1)
       await cluster.sleep(reviewMs)
       assert.equal(await finding(cluster), '')
-      await cluster.store.admin.meta.transfer()
+      await changeLeader(cluster)
       await setClocks(cluster, 127 * hourMs)
       assert.match(await finding(cluster), /^no metadata backup was taken in the last 27 hours/)
     }),

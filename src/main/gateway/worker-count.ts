@@ -52,6 +52,8 @@ const busyConnections = 2048
 const quietShare = 0.5
 /** The gateway's own process also runs the nodes, so it takes over only this share of a quiet worker's load. */
 const ownShare = 0.5
+/** Below this, uneven connections cost less than new ones. */
+const unevenUtilization = 0.1
 
 /** A busy worker's threads and memory, with a margin. */
 const workerSize = { pids: 32, memoryBytes: 384 * 2 ** 20 }
@@ -100,4 +102,13 @@ export function decideCount(
   const quietPulses = before.quietPulses + 1
   if (quietPulses >= quietPulsesMin && lastNeed <= peakNeed) return { wanted: peakNeed, history: noHistory }
   return { wanted: workers, history: { busyPulses, quietPulses, lastNeed, peakNeed } }
+}
+
+/**
+ * True if a worker should make its clients reconnect, because another one has less than half of its connections and
+ * less work. A worker that is slow for a moment gets none of the connections that arrive then, and clients keep them.
+ */
+export function hasTooMany(load: WorkerLoad | undefined, all: Pulse['loads']): boolean {
+  if (load === undefined || load.connections < 2 || load.utilization < unevenUtilization) return false
+  return all.some((one) => one && 2 * one.connections < load.connections && one.utilization < load.utilization)
 }

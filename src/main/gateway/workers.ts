@@ -22,7 +22,7 @@ import type { Log, LogFields } from '../../ports/log.ts'
 import { type OwnServing, type Serving, startServing } from './serving.ts'
 import type { GatewaySettings } from './settings.ts'
 import { SharedPort } from './shared-port.ts'
-import { type CountLimits, decideCount, noHistory, workersWithin } from './worker-count.ts'
+import { type CountLimits, decideCount, hasTooMany, noHistory, workersWithin } from './worker-count.ts'
 import { pulseMs, type WorkerParent, WorkerProcess } from './worker-process.ts'
 
 const restartBackoff = { firstMs: 1000, maxMs: 300_000 }
@@ -34,6 +34,8 @@ const readyMs = 60_000
 const steadyMs = 10_000
 /** A worker that leaves this many pulses unanswered hangs. A count does not grow while this process is paused too. */
 const silentPulsesMax = 15
+/** The reported loads lag behind a rebalancing. Another one within this time would move too many connections. */
+const settleMs = 5000
 const quietPulses = process.env[smallLimitsVariable] === 'on' ? 5 : 180
 /** The gauges that count for all processes together. */
 const addedGauges = ['holdfast_s3_connections', 'holdfast_s3_inflight_requests', 'process_resident_memory_bytes']
@@ -53,6 +55,7 @@ class Workers implements Serving, WorkerParent {
   #own: OwnServing | undefined
   #pulses: NodeJS.Timeout | undefined
   #pulsedMs = 0
+  #rebalancedMs = 0
   #history = noHistory
   /** When the last worker failed, and for how long no other starts. */
   #pause = { sinceMs: 0, forMs: 0 }
@@ -147,6 +150,8 @@ class Workers implements Serving, WorkerParent {
     if (serving.length < this.#counts.min) this.#replace()
     else if (wanted > serving.length) this.#grow(wanted, serving).catch(() => undefined)
     else if (wanted < serving.length) this.#shrink(wanted, serving)
+    else if (this.#pulsedMs - this.#rebalancedMs >= settleMs)
+      this.#rebalance(serving.filter(({ load }) => hasTooMany(load, loads)))
   }
 
   #pauseLeftMs(isRequired: boolean): number {
@@ -220,7 +225,12 @@ class Workers implements Serving, WorkerParent {
     await Promise.all(Array.from({ length: wanted - earlier.length - reused.length }, () => this.#start(false)))
     // Clients keep their connections, so the new workers would get few.
     const serving = this.#serving()
-    if (serving.length > earlier.length) for (const worker of serving) worker.tell({ kind: 'rebalance' })
+    if (serving.length > earlier.length) this.#rebalance(serving)
+  }
+
+  #rebalance(workers: readonly WorkerProcess[]): void {
+    for (const worker of workers) worker.tell({ kind: 'rebalance' })
+    if (workers.length > 0) this.#rebalancedMs = performance.now()
   }
 
   /** Keeps the workers with the most connections. Those that never end, such as event listeners, then hold fewer. */

@@ -5,6 +5,7 @@ import fc from 'fast-check'
 import {
   type CountLimits,
   decideCount,
+  hasTooMany,
   noHistory,
   type WorkerLoad,
   workersWithin,
@@ -130,5 +131,25 @@ describe('the number of gateway workers', () => {
       }),
       { numRuns: 300 },
     )
+  })
+})
+
+describe('the connections of gateway workers', () => {
+  const moved = (...rows: ([number, number] | undefined)[]): boolean[] => {
+    const loads = rows.map((row) => row && { connections: row[0], utilization: row[1] })
+    return loads.map((load) => hasTooMany(load, loads))
+  }
+
+  it('move away from a worker that has most of them and most of the work', () => {
+    expect(moved([16, 0.9], [0, 0])).to.eql([true, false])
+    expect(moved([3, 0.2], [13, 0.3], [6, 0.2])).to.eql([false, true, false])
+  })
+
+  it('stay if they are about even, idle, or only one, or if the other worker is silent', () => {
+    expect(moved([10, 0.9], [6, 0.4])).to.eql([false, false])
+    expect(moved([40, 0.3], [4, 0.6])).to.eql([false, false])
+    expect(moved([16, 0.05], [0, 0])).to.eql([false, false])
+    expect(moved([1, 1], [0, 0])).to.eql([false, false])
+    expect(moved([16, 0.9], undefined)).to.eql([false, false])
   })
 })

@@ -1,7 +1,7 @@
 /** The part of a machine that uses volumes: a gateway with sessions, and guests that write to them. */
 
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, truncateSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, truncateSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { gatewaySessions, sessionPaths } from '../../../src/main/nbd/sessions/control.ts'
@@ -85,7 +85,11 @@ export class SessionMachine {
   /** Leaves the spool as if no write had been appended. The session then resumes without those writes. */
   emptySpool(volume: string): void {
     const folder = join(sessionPaths(this.#dir).spools, volume)
-    for (const name of readdirSync(folder)) if (name !== 'state') truncateSync(join(folder, name))
+    const { first, skip } = JSON.parse(readFileSync(join(folder, 'state'), 'utf8'))
+    // The dropped bytes must stay, or the gateway notices the loss and fails the session.
+    for (const name of readdirSync(folder)) {
+      if (name !== 'state') truncateSync(join(folder, name), name === String(first) ? skip : 0)
+    }
   }
 
   /** Begins a session, and boots a guest that writes files to it without end. */

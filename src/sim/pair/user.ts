@@ -12,7 +12,7 @@ import type { Seeded } from '../world/seed.ts'
 
 export const sharedKeys: readonly string[] = ['one', 'two', 'three', 'four']
 
-/** An acknowledged object that nobody changes. */
+/** An acknowledged object that the workload never overwrites or deletes. */
 export interface KeptObject {
   readonly key: string
   readonly bytes: Uint8Array

@@ -1,7 +1,7 @@
 /**
  * Plans membership changes, one member at a time. Voters and witnesses change through a joint configuration. Learners
  * and addresses change directly, because they affect no quorum. A witness and a third voter replace each other in one
- * change, because the two voters between two changes could lose nobody.
+ * change, because two separate changes would pass through two voters, which tolerate no failure.
  *
  * Invariants: there is always a voter. A witness accompanies two voters, or one while a dead voter is replaced.
  * `leaveJoint(plan)` is the requested configuration.

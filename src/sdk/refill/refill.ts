@@ -10,7 +10,7 @@ import type { Call } from '../call/trace.ts'
 import type { ObjectDeps } from '../objects.ts'
 import { Capabilities } from '../transport/capabilities.ts'
 import { targetsOf } from '../write/placements.ts'
-import { type Summed, tryStripe } from './refill-stripe.ts'
+import { StripeRefills, type Summed } from './refill-stripe.ts'
 import type { Refill, RefillBytes, RefillStripe } from './types.ts'
 
 type Deps = ObjectDeps['upload']
@@ -75,16 +75,20 @@ function summed({ env: { hasher } }: Deps, given: readonly RefillBytes[]): Summe
   })
 }
 
-async function putStripe(deps: Deps, stripe: RefillStripe, given: readonly Summed[], call: Call): Promise<number[]> {
-  const { isSealed, sent } = await tryStripe(deps, stripe, given, call)
-  if (isSealed) return given.map(({ id }) => id)
-  const stored = await putAll(deps, given, call)
-  // The leader then removes the members that did not become replicas.
-  const chunks = sent.map((ref) => ({
-    ...ref,
-    replicas: [],
-    copying: ref.replicas?.map(({ disk }) => disk ?? 0) ?? [],
-  }))
+async function putStripe(
+  deps: Deps,
+  stripes: StripeRefills,
+  stripe: RefillStripe,
+  given: readonly Summed[],
+  call: Call,
+): Promise<number[]> {
+  const { isSealed, unused } = await stripes.store(stripe, given, call)
+  const stored = isSealed ? given.map(({ id }) => id) : await putAll(deps, given, call)
+  // The leader then removes the copies that it does not list.
+  const chunks = given.flatMap(({ id, length, root }) => {
+    const copying = [...(unused.get(id) ?? [])]
+    return copying.length > 0 ? { id, length, root, copying } : []
+  })
   if (chunks.length > 0) await deps.meta.call('refill', { step: 'commit', chunks }, call)
   return stored
 }
@@ -128,6 +132,7 @@ async function putAll(deps: Deps, given: readonly Summed[], call: Call): Promise
 
 export function createRefill({ upload, traces }: ObjectDeps): Refill {
   const { env, meta } = upload
+  const stripes = new StripeRefills(upload)
   return {
     list: ({ from, scans, ...limits }) =>
       within(env.clock, limits, 'list chunks to refill', (signal) =>
@@ -137,13 +142,13 @@ export function createRefill({ upload, traces }: ObjectDeps): Refill {
       traces.within(env.clock, options, 'chunk put', {}, (call) => putAll(upload, summed(upload, chunks), call)),
     listStripes: ({ from, ...limits }) =>
       within(env.clock, limits, 'list stripes to refill', async (signal) => {
-        const { stripes, next, chunks } = await meta.call('listRefills', { from, stripes: true }, { signal })
+        const page = await meta.call('listRefills', { from, stripes: true }, { signal })
         // An older leader lists chunks instead.
-        return { stripes, next: chunks.length > 0 ? 0 : next }
+        return { stripes: page.stripes, next: page.chunks.length > 0 ? 0 : page.next }
       }),
     putStripe: (stripe, chunks, options = {}) =>
       traces.within(env.clock, options, 'chunk put', {}, (call) =>
-        putStripe(upload, stripe, summed(upload, chunks), call),
+        putStripe(upload, stripes, stripe, summed(upload, chunks), call),
       ),
     abandon: (ids, options = {}) =>
       within(env.clock, options, 'abandon a refill', async (signal) => {

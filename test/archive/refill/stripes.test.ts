@@ -39,10 +39,40 @@ describe('archive: the restore of a bucket whose policy has no delay', () => {
       await rig.expectWhole()
     }))
 
-  it('stores replicas while a node is away', () =>
-    simulated({ nodes: 6, from }, async (rig) => {
+  const faults: Record<string, (rig: Rig) => Promise<void>> = {
+    'a slow disk': async (rig) => {
+      for (let round = 0; round < 20; round++) {
+        rig.disks[0]!.device.stall(4000)
+        await rig.sleep(4001)
+      }
+    },
+    'a node that restarts': async (rig) => {
       rig.nodes[0]!.crash()
-      expect(await rig.refill()).to.include({ chunks: 16 })
+      await rig.sleep(20_000)
+      rig.nodes[0]!.start()
+    },
+  }
+  for (const [name, fault] of Object.entries(faults)) {
+    it(`waits for ${name}, and stores every stripe`, () =>
+      simulated({ nodes: 6, from }, async (rig) => {
+        await Promise.all([fault(rig), rig.refill()])
+        expect(await codedBytes(rig)).to.equal(15 * chunkBytes)
+        await rig.expectWhole()
+      }))
+  }
+
+  it('stores replicas while a node stays away, and waits for it only once', () =>
+    simulated({ nodes: 6, from }, async (rig) => {
+      const { refill } = rig.store.chunks
+      const [stripe] = (await refill.listStripes({ from: 0 })).stripes
+      rig.nodes[0]!.crash()
+      await refill.putStripe(
+        stripe!,
+        stripe!.data.map(({ id }) => ({ id, bytes: rig.archived.get(id)! })),
+      )
+      const startMs = rig.world.nowMs
+      expect(await rig.refill()).to.include({ chunks: 12 })
+      expect(rig.world.nowMs - startMs).to.be.below(10_000)
       rig.nodes[0]!.start()
       await rig.expectWhole()
     }))

@@ -29,16 +29,18 @@ export class MemberPuts {
   readonly #kind: StripeKind
   readonly #targets: Target[]
   readonly #signal: AbortSignal
+  readonly #timeoutMs: number | undefined
   readonly #pending = new Set<MemberPut>()
   #timer: Timer | undefined
   #acks = 0
   #longestMs = 0
 
-  constructor(deps: WriteDeps, kind: StripeKind, targets: readonly Target[], signal: AbortSignal) {
+  constructor(deps: WriteDeps, kind: StripeKind, targets: readonly Target[], signal: AbortSignal, timeoutMs?: number) {
     this.#deps = deps
     this.#kind = kind
     this.#targets = [...targets]
     this.#signal = signal
+    this.#timeoutMs = timeoutMs
   }
 
   /** Rejects with the last failure if no disk takes the member. */
@@ -110,6 +112,7 @@ export class MemberPuts {
     const allowedMs = allowanceMs(env.clock)
     const hasEnough = this.#acks >= this.#targets.length - this.#kind.m
     const tookMs = env.clock.monotonicMs() - askedMs
+    if (this.#timeoutMs !== undefined) return tookMs > this.#timeoutMs + allowedMs
     if (hasEnough && tookMs > movingMinMs + movingFactor * this.#longestMs + allowedMs) return true
     if (isMoving) return false
     // A full disk holds a put while it frees space.

@@ -43,6 +43,8 @@ export interface StripePlan {
   /** The disks of the upload that could not be written or read. */
   readonly suspects: Set<number>
   readonly signal: AbortSignal
+  /** For work whose latency does not matter: only a member that takes longer than this counts as slow. */
+  readonly memberTimeoutMs?: number
   /** Starts the replicas of a chunk, and takes over `held` also if it rejects. Without it, the caller keeps the bytes for that. */
   readonly replicate?: (chunk: ChunkToWrite, held: HeldChunk) => Promise<ChunkWrite>
   /** Gets the ids of parity that was sent in vain, once the data has its replicas. */
@@ -115,7 +117,7 @@ export class StripeWrite {
     this.#plan = plan
     this.#k = targets.length - kind.m
     this.#scope = new Scope(deps.env.clock, { signal }, 'put', new LightSignal())
-    this.#puts = new MemberPuts(deps, kind, targets, this.#scope.signal)
+    this.#puts = new MemberPuts(deps, kind, targets, this.#scope.signal, plan.memberTimeoutMs)
     this.#parity = new StripeParity(deps.env, { k: this.#k, m: kind.m }, memberBytes)
     this.met = this.#run()
     this.settled = this.met.catch(() => undefined)

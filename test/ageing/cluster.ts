@@ -37,6 +37,8 @@ const smallLimits = {
   HOLDFAST_LIFECYCLE_DAY: '10s',
 }
 
+const overruledLine = 'meta node w is restarted, because it ended (exit code 6): a restore has overruled this witness'
+
 export interface Shape {
   readonly machines: number
   readonly single: boolean
@@ -61,6 +63,9 @@ export class Cluster {
   /** The machines that must not end. */
   readonly #running = new Set<TestMachine>()
   #port = 0
+  #witness: TestMachine | undefined
+  /** True from the start of a restore until it has made the witness restart. */
+  #isOverruling = false
   #outageEndMs = 0
 
   constructor(root: string, shape: Shape, tally: Tally) {
@@ -103,8 +108,8 @@ export class Cluster {
       others.map((machine) => this.start(machine, [...first.joinFlags(), ...flagsOf(machine), ...single])),
     )
     if (this.#witnesses > 0) {
-      const witness = Object.assign(this.add('w'), { hasDisk: false })
-      await this.start(witness, first.joinFlags(await witnessToken(first)))
+      this.#witness = Object.assign(this.add('w'), { hasDisk: false })
+      await this.start(this.#witness, first.joinFlags(await witnessToken(first)))
     }
     await first.untilHealthy(this.machines.length + this.#witnesses, this.machines.length)
     this.store = await connect({ dir: first.dir, meta: this.machines.map(({ host, port }) => `${host}:${port}`) })
@@ -126,7 +131,8 @@ export class Cluster {
     const server = machine.launch(flags, variables)
     createInterface(server.child.stderr!).on('line', (line) => {
       appendFileSync(this.outputOf(machine), `${line}\n`)
-      if (/is restarted, because|broken invariant/.test(line)) this.#tally.fail(`machine ${machine.name}: ${line}`)
+      if (this.#isOverruling && machine === this.#witness && line.includes(overruledLine)) this.#isOverruling = false
+      else if (/is restarted, because|broken invariant/.test(line)) this.#tally.fail(`machine ${machine.name}: ${line}`)
     })
     await untilReady(server)
     this.#running.add(machine)
@@ -134,6 +140,13 @@ export class Cluster {
       if (machine.running === server && this.#running.delete(machine))
         this.#tally.fail(`machine ${machine.name} ended by itself (${signal ?? code}): ${server.output().slice(-500)}`)
     })
+  }
+
+  /** Runs a `server --restore`, which must make a witness restart exactly once. */
+  async overrulingWitness(restore: () => Promise<unknown>): Promise<void> {
+    this.#isOverruling = this.#witness !== undefined
+    await restore()
+    await until('the overruled witness restarts', () => !this.#isOverruling)
   }
 
   /** The file with what the server has printed in all its starts. */

@@ -49,7 +49,7 @@ export function backups(context: Context): Feature {
     await Promise.all(machines.map((machine) => cluster.stop(machine, 'kill')))
     // They are kept for the study of a failed run.
     for (const { dir } of machines) renameSync(join(dir, 'meta'), `${dir}-lost-meta`)
-    await succeeds(runCli(['server', '--restore', '--data', first.dir]))
+    await cluster.overrulingWitness(() => succeeds(runCli(['server', '--restore', '--data', first.dir])))
     await Promise.all(machines.map((machine) => cluster.start(machine, ['--disk', ...cluster.disksOf(machine)])))
     await checkAll(machines)
     await first.withStore((store) => lastChanges.check(store, lastKeys))

@@ -185,6 +185,19 @@ export class Cluster {
     }
   }
 
+  /** If `work` fails with DATA_LOST while a machine is away, it runs once more while all machines are up. */
+  async repeatingAfterAbsence<T>(work: () => Promise<T>): Promise<T> {
+    const startMs = Date.now()
+    try {
+      return await work()
+    } catch (error) {
+      const wasAway = this.running.length < this.machines.length || startMs <= this.#outageEndMs
+      if (!wasAway || !isStoreError(error) || error.code !== 'DATA_LOST') throw error
+      this.#tally.count('losses that ended with a restart')
+      return await this.faults.run(work)
+    }
+  }
+
   /** Waits until each running machine has a member and a storage node, and with `isWhole` until no replica is missing. */
   async untilUp(isWhole: boolean): Promise<void> {
     await until(

@@ -107,7 +107,8 @@ export async function planKey(context: KeyContext, history: KeyHistory): Promise
     if (past === latest || (latest !== undefined && (await isCopy(context, latest, past)))) return undefined
     if (hasChanged) return { action: 'changed' }
     if (!history.isUnreadable) return restore(context, latest, past)
-    return { action: 'failed', code: 'DATA_LOST', note: 'its kept version has a chunk without a replica' }
+    const note = 'its kept version has a chunk without a replica: if a disk is down, repeat this when it is back'
+    return { action: 'failed', code: 'DATA_LOST', note }
   }
   if (latest === undefined || latest.isDeleteMarker) return undefined
   if (context.deleteNewer !== true) return { action: 'newer' }

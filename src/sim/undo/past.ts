@@ -6,7 +6,7 @@
  */
 
 import { crc32c } from '../../base/crc32c.ts'
-import { type ErrorCode, isStoreError } from '../../model/errors.ts'
+import { type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import type { RewindPoint } from '../../sdk/rewind/types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { judgeResult } from '../claims/result.ts'
@@ -82,8 +82,12 @@ export async function revertTo(store: Store, point: RewindPoint): Promise<Revert
   return { left, isComplete }
 }
 
+/** Runs a comparison. It may repeat one that has failed with DATA_LOST. */
+export type Comparing = <T>(compare: () => Promise<T>) => Promise<T>
+
 export class Past {
   readonly bucket: string
+  comparing: Comparing = (compare) => compare()
   /** Oldest first. */
   readonly moments: Moment[] = []
 
@@ -144,6 +148,7 @@ export class Past {
         await store.rewind.begin(this.bucket, { at: moment.atMs, into }),
       )
       const failure = [...left].find(([key]) => !key.startsWith(expiringPrefix))
+      if (failure?.[1] === 'DATA_LOST') throw new StoreError('DATA_LOST', `${failure[0]} was not restored`)
       if (failure !== undefined) return failure.join(' is ')
       const found = await contentsOf(store, into ?? this.bucket)
       const wanted = [...moment.listing].filter(([key]) => found.has(key) || !key.startsWith(expiringPrefix))
@@ -162,7 +167,7 @@ export class Past {
     { atMs }: Moment,
     compare: () => Promise<string | undefined>,
   ): Promise<string | false | undefined> {
-    const problem = await compare().catch((error: unknown) => {
+    const problem = await this.comparing(compare).catch((error: unknown) => {
       if (!isStoreError(error) || outageCodes.includes(error.code) || error.code === 'INTERNAL') throw error
       return `${error.code} ${error.message}`
     })

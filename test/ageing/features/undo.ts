@@ -7,6 +7,8 @@ import type { Context, Feature } from '../types.ts'
 export function undo({ cluster, tally, random, pace }: Context): Feature {
   const dice = new Seeded(random.next())
   const user = new UndoUser('undone', dice, (event) => tally.count(event))
+  // Full disks leave kept data one replica (undo rule 10), which may be on the machine that restarts.
+  user.past.comparing = (compare) => cluster.repeatingAfterAbsence(compare)
   let horizonMs = 0
 
   async function look(): Promise<void> {

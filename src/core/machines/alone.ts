@@ -26,8 +26,8 @@ export interface AloneFacts {
   readonly hasWitness: boolean
   readonly machines: readonly StorageMachine[]
   readonly periods: readonly Period[]
-  /** True if every chunk is known to have a replica on another machine than this one. */
-  isCopied(machine: string): boolean
+  /** The machines whose data is known to be on another one too, or that have no disk left. */
+  readonly copied: readonly string[]
 }
 
 export interface AloneStep {
@@ -42,17 +42,18 @@ export function aloneAcks(disks: number): number {
 
 /** Undefined if there is nothing to do now. */
 export function nextAloneStep(facts: AloneFacts): AloneStep | undefined {
-  const { hasWitness, machines, periods } = facts
+  const { periods, copied } = facts
   const writing = periods.find(({ isWriting }) => isWriting)
-  const removed = periods.find((one) => one !== writing && !machines.some(({ name }) => name === one.machine))
-  if (removed !== undefined) return { machine: removed.machine, state: 'copied', acks: removed.acks }
-  if (writing !== undefined) return whileWriting(facts, writing)
+  const step = writing === undefined ? beginning(facts) : whileWriting(facts, writing)
+  const done = periods.find((one) => one !== writing && copied.includes(one.machine))
+  return step ?? (done && { machine: done.machine, state: 'copied', acks: done.acks })
+}
+
+function beginning({ hasWitness, machines }: AloneFacts): AloneStep | undefined {
   const survivor = machines.find(({ presence }) => presence === 'present')
   if (hasWitness && survivor && machines.length === 2 && machines.some(({ presence }) => presence === 'away'))
     return { machine: survivor.name, state: 'writing', acks: aloneAcks(survivor.disks) }
-  // With one machine left, there is nowhere to copy to.
-  const done = periods.find(({ machine }) => machines.length < 2 || facts.isCopied(machine))
-  return done && { machine: done.machine, state: 'copied', acks: done.acks }
+  return undefined
 }
 
 /** The removal of the dead server does not end it, because puts would then stop until its replacement has joined. */

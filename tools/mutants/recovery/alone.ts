@@ -13,14 +13,20 @@ export const alone: readonly Mutant[] = [
   ]),
   mutant('a server with two disks waits for one', decision, leader, ['acksMax = 2', 'acksMax = 1']),
   mutant('a period of writing alone ends before its chunks are copied', decision, leader, [
-    'facts.isCopied(machine)',
+    'copied.includes(one.machine)',
     'true',
   ]),
   mutant(
     'a period of writing alone ends while a client may still add a replica',
     'meta/control/repair/repair.js',
     leader,
-    [' || wasWrittenAlone(topology.pair, counted)', ''],
+    [' || wasWrittenAlone(topology, counted)', ''],
+  ),
+  mutant(
+    'a period of writing alone ends while the disks with its chunks are down',
+    'meta/control/alone/copied.js',
+    leader,
+    ['live === 0 && (isQueueComplete || kept + stripes === 0)', 'true'],
   ),
   mutant('the replicas of the absent server count', 'core/placement/write-concern.js', leader, [
     'machine === alone.machine',

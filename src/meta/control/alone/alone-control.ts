@@ -2,25 +2,17 @@
 
 import { allowanceMs } from '../../../base/delay/observed-delay.ts'
 import { nextAloneStep, type StorageMachine } from '../../../core/machines/alone.ts'
-import { groupedBy, spanOf } from '../../../core/placement/spread.ts'
+import { groupedBy } from '../../../core/placement/spread.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { LeaderLoss } from '../../common/types.ts'
-import type { Topology } from '../nodes/topology.ts'
 import { type DiskView, isLeaving, isWritable } from '../nodes/views.ts'
-import type { Repair } from '../repair/repair.ts'
-import { queuedIn } from '../repair/spread/exposure.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
+import { type CopyParts, isCopied } from './copied.ts'
 import { aloneFindings } from './findings.ts'
 import { workingDisks } from './pair.ts'
 
 /** A running node finds a new leader within this time. */
 const attachMs = 1000
-
-interface Parts {
-  readonly context: LeaderContext
-  readonly topology: Topology
-  readonly repair: Repair
-}
 
 interface Scans {
   readonly survey: { addAll(): void }
@@ -30,7 +22,7 @@ interface Scans {
 
 export class AloneControl {
   readonly #context: LeaderContext
-  readonly #parts: Parts
+  readonly #parts: CopyParts
   readonly #scans: Scans
   readonly #loss: LeaderLoss | undefined
   readonly #alarm: Alarm
@@ -38,7 +30,7 @@ export class AloneControl {
   #worker: Worker | undefined
   #isStarted = false
 
-  constructor(parts: Parts, scans: Scans, loss: LeaderLoss | undefined) {
+  constructor(parts: CopyParts, scans: Scans, loss: LeaderLoss | undefined) {
     this.#context = parts.context
     this.#scans = scans
     this.#parts = parts
@@ -66,11 +58,12 @@ export class AloneControl {
 
   async #step(): Promise<void> {
     const { topology, repair } = this.#parts
+    const copied = await this.#copiedMachines()
     const { hasWitness, periods } = topology.pair
     const machines = this.#machines()
     const dueMs = this.#attachDueMs
     if (machines.some(({ presence }) => presence === 'unknown') && dueMs > this.#context.nowMs()) this.#alarm.set(dueMs)
-    const step = nextAloneStep({ hasWitness, machines, periods, isCopied: (name) => this.#isCopied(name, machines) })
+    const step = nextAloneStep({ hasWitness, machines, periods, copied })
     if (step === undefined) return
     const reply = await this.#context.propose({ kind: 'setAlone', ...step })
     if (!reply.ok) return
@@ -108,14 +101,10 @@ export class AloneControl {
     })
   }
 
-  /** The chunks of a machine that is away cannot be judged. */
-  #isCopied(name: string, machines: readonly StorageMachine[]): boolean {
-    const { topology, repair } = this.#parts
-    if (!this.#scans.isScanned() || machines.some((one) => one.name === name && one.presence !== 'present'))
-      return false
-    return !queuedIn(repair.queue).some(({ facts: { wanted, replicas, stripe, keptMs } }) => {
-      const counted = stripe === undefined && keptMs === undefined && wanted > 1 ? topology.counted(replicas) : []
-      return spanOf(counted, 'machine') === 1 && counted[0]?.machine === name
-    })
+  async #copiedMachines(): Promise<string[]> {
+    const copied: string[] = []
+    for (const { machine, isWriting } of this.#parts.topology.pair.periods)
+      if (!isWriting && (await isCopied(this.#parts, machine, this.#scans.isScanned()))) copied.push(machine)
+    return copied
   }
 }

@@ -6,19 +6,13 @@ import type { AlonePeriod } from '../../../core/meta/alone/schema.ts'
 import { showBytes } from '../../../model/disks/space.ts'
 import { type HealthFinding, withAdvice } from '../../../model/health-codes.ts'
 import type { Topology } from '../nodes/topology.ts'
-import { comesBack } from '../nodes/views.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type PlacementCounts, readCounts } from '../summaries/read.ts'
+import { onlyThere } from './only-there.ts'
 
-/** A replica on a disk that may return still exists. Deleted objects count until their chunks are released. */
-function bytesOnlyOn({ disks }: Topology, { chunks }: PlacementCounts, machine: string): number {
-  let bytes = 0
-  for (const count of chunks) {
-    if (count.use !== 'replicated' || count.copies === 1) continue
-    const existing = count.disks.flatMap((number) => disks.get(number) ?? []).filter(comesBack)
-    if (existing.length > 0 && existing.every((disk) => disk.machine === machine)) bytes += count.bytes
-  }
-  return bytes
+function bytesOnlyOn(topology: Topology, counts: PlacementCounts, machine: string): number {
+  const { live, kept, stripes } = onlyThere(topology, counts, machine)
+  return live + kept + stripes
 }
 
 function isAway(machine: string, machines: readonly StorageMachine[]): boolean {
@@ -27,8 +21,9 @@ function isAway(machine: string, machines: readonly StorageMachine[]): boolean {
 
 function adviceFor({ machine, isWriting }: AlonePeriod, machines: readonly StorageMachine[]): string {
   if (isAway(machine, machines)) return `start ${machine}, because those objects cannot be read without it`
-  if (!isWriting) return `keep ${machine} running until repair has copied them`
   const other = machines.find(({ name }) => name !== machine)
+  if (!isWriting && other !== undefined && other.presence !== 'away')
+    return `keep ${machine} running until repair has copied them`
   return `keep ${machine} running, and ${other === undefined ? 'join a second server' : `bring ${other.name} or its disks back`}`
 }
 
@@ -39,6 +34,9 @@ export async function aloneFindings(
 ): Promise<HealthFinding[]> {
   if (topology.pair.periods.length === 0) return []
   const counts = await readCounts(context)
+  // An operator who has removed both other machines may want to stay with one. A warning would then never end.
+  const isOnlyMachine = machines.length < 2 && context.points.machines().length < 2 && !topology.pair.hasWitness
+  const severity = isOnlyMachine ? 'notice' : 'warning'
   return topology.pair.periods.map((period) => {
     const { machine, sinceMs, isWriting } = period
     const since = `${formatDate(sinceMs).slice(0, 19).replace('T', ' ')} UTC`
@@ -47,6 +45,6 @@ export async function aloneFindings(
     const state = isWriting && !isAway(machine, machines) ? 'writes alone since' : 'wrote alone from'
     const cause = `machine ${machine} ${state} ${since}; ${amount} exist only there`
     const text = withAdvice(cause, adviceFor(period, machines))
-    return { code: 'WRITING_ALONE', severity: 'warning', subjects: [machine], ...text }
+    return { code: 'WRITING_ALONE', severity, subjects: [machine], ...text }
   })
 }

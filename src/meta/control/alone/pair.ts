@@ -23,8 +23,13 @@ export function readPair(records: RecordReader): Pair {
 }
 
 /** Such a chunk must be in the repair queue even while a client may still add a replica, or its period would end early. */
-export function wasWrittenAlone({ periods }: Pair, counted: readonly { readonly machine: string }[]): boolean {
-  return periods.some(({ machine }) => counted.every((copy) => copy.machine === machine))
+export function wasWrittenAlone(
+  { pair, members }: { pair: Pair; members: FailureDomains },
+  counted: readonly { readonly machine: string }[],
+): boolean {
+  return (
+    members.count.machine > 1 && pair.periods.some(({ machine }) => counted.every((copy) => copy.machine === machine))
+  )
 }
 
 /** How replicas count while `machine` writes alone. Any two of its disks do, also those of one node. */

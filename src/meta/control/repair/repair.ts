@@ -455,7 +455,7 @@ export class Repair {
     const untilMs = committedMs + copyingMs
     if (untilMs <= this.#context.nowMs() || this.#deferred.size >= dirtyMax) return false
     const counted = topology.counted(record.replicas)
-    if (counted.length + awaited < record.copies || wasWrittenAlone(topology.pair, counted)) return false
+    if (counted.length + awaited < record.copies || wasWrittenAlone(topology, counted)) return false
     this.#deferred.set(chunk, untilMs)
     this.#deferredAlarm.setEarlier(untilMs)
     this.queue.drop(chunk)

@@ -116,11 +116,12 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
   const wipes = sources.wipes.findings()
   const restoreObstacle = await sources.space.restoreObstacle((bucket) => sources.erasure.skippedBytes(bucket))
   const backlog = sources.erasure.findings()
+  const alone = await sources.alone.findings()
   const codes = [
     ...outdatedCodes(sources, context.incarnation, context.points.machines().length > 0),
     ...restoringCodes(awaited, sources.work, restoreObstacle),
     ...addressCodes(sources.topology),
-    ...(await sources.alone.findings()),
+    ...alone.filter(({ severity }) => severity !== 'notice'),
     ...codesOf(context, sources, counts, open.size),
     ...(await replicaCodes(sources, counts)),
     ...putCodes,
@@ -144,6 +145,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
       ...overdue.notices,
       ...wipes.notices,
       ...backlog.notices,
+      ...alone.filter(({ severity }) => severity === 'notice'),
       ...sources.idleUploads.notices(),
       ...notices,
     ],

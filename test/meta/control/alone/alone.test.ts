@@ -283,6 +283,36 @@ describe('controllers: one of two servers writes alone', () => {
     expect((await finding())?.summary).to.match(/^machine b wrote alone from .*start b, because/)
   })
 
+  /** b has written a chunk to nodes 3 and 4, and a has returned. Repair is slow. */
+  async function whileCopying(hosts: string): Promise<void> {
+    await start(hosts)
+    kill('a')
+    await world.until('b writes alone', () => writer() === 'b')
+    await store([3, 4])
+    await world.advance(1000)
+    for (const node of nodesOn('a')) node.copyAnswerMs = 600_000
+  }
+
+  it('keeps the period while the disks with its chunks are down, and another disk of that server works', async () => {
+    await whileCopying('aabbb')
+    for (const number of [3, 4]) world.node(number).kill()
+    await world.advance(12_000)
+    for (const node of nodesOn('a')) node.copyAnswerMs = 0
+    revive('a')
+    await world.advance(20_000)
+    expect((await finding())?.summary).to.match(/^machine b wrote alone .* 1000 B exist only there/)
+    for (const number of [3, 4]) world.node(number).restart()
+    await world.until('the finding ends', async () => (await finding()) === undefined)
+    expect(world.copied).to.have.length(1)
+  })
+
+  it('keeps the period while the server that has its chunks drains', async () => {
+    await whileCopying('aabb')
+    for (const { id } of nodesOn('b')) await leader().nodeAdmin.setMode(id, 'drain')
+    await world.advance(5000)
+    expect((await finding())?.summary).to.match(/^machine b wrote alone .* 1000 B exist only there/)
+  })
+
   it('keeps the period of each server when they fail in turn, also across an election', async () => {
     await start('aabb')
     kill('a')

@@ -48,7 +48,10 @@ async function maintain(run: Run, name: string, flags: MachineFlags): Promise<vo
   const text = !isRecorded
     ? `machine ${name} has no storage node, and may stop`
     : `machine ${name} is in maintenance, and may stop`
-  run.result({ machine: name, ...done }, isRecorded ? `${text}${moved}\n${ends}` : `${text}${moved}`)
+  const alone =
+    done.writesAlone &&
+    `machine ${done.writesAlone} writes alone meanwhile: new objects exist only there until ${name} has copied them`
+  run.result({ machine: name, ...done }, [`${text}${moved}`, alone, isRecorded && ends].filter(Boolean).join('\n'))
 }
 
 export function showRemoved(name: string, { role, lostChunks, isLossUnknown }: MachineRemoved): string {

@@ -62,8 +62,13 @@ export function createMachinesAdmin(env: Env, meta: MetaCaller): MachinesAdmin {
       return await meta.call('directMachine', { name, action, forMs, force }, { signal, attemptMs })
     })
   const direct = async (action: string, name: string, options: MaintainMachineOptions): Promise<MachineDirected> => {
-    const { nodes, leader, isWitness } = await ask(action, name, options)
-    return { nodes: [...nodes], leader: leader || null, ...(isWitness && { isWitness }) }
+    const { nodes, leader, isWitness, writesAlone } = await ask(action, name, options)
+    return {
+      nodes: [...nodes],
+      leader: leader || null,
+      ...(isWitness && { isWitness }),
+      ...(writesAlone && { writesAlone }),
+    }
   }
   return {
     list: (options = {}) =>

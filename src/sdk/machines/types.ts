@@ -37,6 +37,8 @@ export interface MachineDirected {
   readonly leader: string | null
   /** Set by `maintain` for a witness, which has a maintenance without storage nodes. */
   readonly isWitness?: true
+  /** Set by `maintain` for one of two servers with a witness: the other one, which takes puts alone meanwhile. */
+  readonly writesAlone?: string
 }
 
 export interface MaintainMachineOptions extends CallLimits {

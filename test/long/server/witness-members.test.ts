@@ -66,6 +66,13 @@ describe('holdfast server: the members beside a witness', function () {
     await alpha.ok('machine activate witness')
   })
 
+  it('says that the other server writes alone during a maintenance', async () => {
+    const alpha = machine('alpha')
+    expect(await alpha.ok('machine maintain bravo')).to.contain('machine alpha writes alone meanwhile')
+    await alpha.ok('machine activate bravo')
+    await alpha.untilHealthy(3, 2)
+  })
+
   it('grows to three servers and shrinks back, and no request fails', async () => {
     const [alpha, charlie] = [machine('alpha'), machine('charlie')]
     await underLoad(alpha, async () => {

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../model/ids.ts'
 import { majority } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { PeerStatus } from '../../common/types.ts'
+import { survivorWithout } from '../alone/pair.ts'
 import { maintenanceDefaultMs } from '../placement/node-actions.ts'
 import { chunksText, type MachineParts } from './machine-checks.ts'
 import { findMachine, isInMaintenance, type MachineView, machineViews } from './machine-list.ts'
@@ -49,7 +50,7 @@ export async function maintainMachine(
   forMs: number,
   force: boolean,
 ): Promise<Reply> {
-  const { nodeAdmin, context } = parts
+  const { nodeAdmin, context, topology } = parts
   const { nodes, members, isWitness, successors } = await nodeAdmin.exclusively(async () => {
     const { view, views, others, harms } = await judgeStop(parts, name, force)
     if (harms.length > 0) {
@@ -70,9 +71,11 @@ export async function maintainMachine(
       successors: able.sort((a, b) => b.match - a.match),
     }
   })
+  const survivor = survivorWithout(topology.pair, topology.members, nodes)
+  const writesAlone = survivor !== undefined && nodeAdmin.putsRefusedWithout(nodes) === '' ? survivor : ''
   const [successor] = successors
   const leader = successor === undefined ? '' : await context.replicator.transfer(successor.id)
-  if (!members.some(({ id }) => id === leader)) return { nodes, leader, isWitness }
+  if (!members.some(({ id }) => id === leader)) return { nodes, leader, isWitness, writesAlone }
   throw new StoreError('TIMEOUT', `maintain ${name}: its meta node ${leader} won the election: try again`, {
     outcome: 'definite',
   })

@@ -75,6 +75,25 @@ describe('a witness machine', () => {
     await servers.voters('a', 'b', 'x')
   })
 
+  it('leaves the data of the last server unprotected when it is removed too, until a second server has it', async () => {
+    const servers = await Servers.withWitness()
+    const { fleet, store } = servers
+    const severity = async (): Promise<string | undefined> => {
+      const { codes, notices } = await store.admin.status()
+      return [...codes, ...notices].find(({ code }) => code === 'WRITING_ALONE')?.severity
+    }
+    for (const [name, expected] of Object.entries({ a: 'warning', w: 'notice' })) {
+      servers.machine(name).crash()
+      await servers.pass(60_000)
+      await servers.wait(store.admin.machines.remove(name))
+      await servers.pass(60_000)
+      expect(await servers.wait(severity())).to.equal(expected)
+    }
+    await servers.wait(fleet.join(placeOf('c')))
+    await servers.eventually('it is copied', async () => (await severity()) === undefined)
+    expect((await servers.wait(store.admin.status())).tolerance?.data.machines).to.equal(1)
+  })
+
   it('stays while a server returns with an empty directory (server rule 10)', async () => {
     const servers = await Servers.withWitness()
     servers.machine('b').loseMeta()
@@ -90,12 +109,12 @@ describe('a witness machine', () => {
     await servers.pass(10_000)
     expect(await states()).to.equal('up,up,up,up')
     servers.machine('x').crash()
-    expect(await servers.wait(machines.maintain('w'))).to.include({ isWitness: true })
+    expect(await servers.wait(machines.maintain('w'))).to.eql({ nodes: [], leader: null, isWitness: true })
     await servers.pass(20_000)
     expect(await states()).to.equal('up,up,maintenance,down')
     expect(await servers.refusal(machines.maintain('a'))).to.include('1 of the 2 meta nodes that it needs would run')
     await servers.wait(machines.activate('w'))
-    await servers.wait(machines.maintain('a'))
+    expect(await servers.wait(machines.maintain('a'))).to.include({ writesAlone: 'b' })
     expect(await servers.refusal(machines.maintain('w'))).to.include('1 of the 2 meta nodes that it needs would run')
   })
 

@@ -45,6 +45,8 @@ export interface LiveState {
   readonly sinceMs: number
   /** One line on why there is no leader. Empty if there is one. */
   readonly reason: string
+  /** Without a leader: the choice that `status` names if the other of two servers has newer changes. */
+  readonly choice?: string | undefined
   /** The result of probing each meta node while there is no leader. */
   readonly survey: readonly StatusMeta[]
   /** The last status from a leader, or null if there was none yet. */

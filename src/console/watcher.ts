@@ -34,6 +34,7 @@ interface StateListener {
 interface PollResult {
   readonly contact: Contact
   readonly reason: string
+  readonly choice?: string
   readonly survey: readonly StatusMeta[]
   readonly status?: ClusterStatus | undefined
 }
@@ -124,13 +125,18 @@ export class Watcher {
       if (status !== undefined) return { contact: 'live', reason: '', survey: [], status }
       const { verdict, summary } = describeLeaderless(survey, performance.now() - startMs)
       if (verdict === 'no answer') return { contact: 'unreachable', reason: summary, survey: meta }
-      return { contact: 'no-quorum', reason, survey: meta }
+      return {
+        contact: 'no-quorum',
+        reason,
+        survey: meta,
+        ...(survey.newerChanges !== undefined && { choice: summary }),
+      }
     } catch (error) {
       return { contact: 'unreachable', reason: asStoreError(error, 'survey').message, survey: [] }
     }
   }
 
-  #publish({ contact, reason, survey, status }: PollResult): void {
+  #publish({ contact, reason, choice, survey, status }: PollResult): void {
     const nowMs = Date.now()
     const before = this.#state
     const point = status === undefined ? unknownAt(nowMs) : pointOf(status, nowMs)
@@ -141,6 +147,7 @@ export class Watcher {
       contact,
       sinceMs: contact === before.contact ? before.sinceMs : nowMs,
       reason,
+      choice,
       survey,
       status: status ?? before.status,
       statusMs: status === undefined ? before.statusMs : nowMs,

@@ -22,6 +22,7 @@ const healthy = {
 class FakeCluster {
   calls = 0
   down: 'no' | 'no-quorum' | 'unreachable' = 'no'
+  newerChanges: string | undefined
   /** How long a client looks for a leader before it gives up. */
   patienceMs = 0
   readonly admin = {
@@ -32,6 +33,7 @@ class FakeCluster {
       return healthy
     },
     survey: async (): Promise<{ meta: StatusMeta[] }> => ({
+      ...(this.newerChanges !== undefined && { newerChanges: this.newerChanges }),
       meta: [{ id: 'm1', address: 'm1:7400', reachable: this.down === 'no-quorum' } as StatusMeta],
     }),
   }
@@ -117,6 +119,10 @@ describe('console: the server', () => {
     expect(lost.reason).to.match(/no meta node leads/)
     expect(lost.survey).to.have.lengthOf(1)
     expect(lost.point).to.deep.equal({ atMs: lost.nowMs, short: null, repair: null, service: null })
+    expect(lost.choice).to.equal(undefined)
+    cluster.newerChanges = 'b has newer changes: start b'
+    await until('it names the choice', () => states.at(-1)?.choice?.startsWith('b has newer changes: start b; restore'))
+    cluster.newerChanges = undefined
     cluster.down = 'unreachable'
     await until('nobody answers', () => states.at(-1)?.contact === 'unreachable')
     cluster.down = 'no'

@@ -46,8 +46,9 @@ function sentenceOf(status: Status): string {
   return 'Nothing has failed. The lines below say which losses your data would survive.'
 }
 
-function troubleOf({ contact, reason }: LiveState): string {
+function troubleOf({ contact, reason, choice }: LiveState): string {
   if (contact === 'no-quorum') {
+    if (choice !== undefined) return `Writes and new reads are blocked. Machine ${choice}.`
     return 'Writes and new reads are blocked. More than half of the machines below must be up and reach each other.'
   }
   return contact === 'unreachable' ? asSentence(reason) : ''

@@ -183,6 +183,7 @@ class Node implements MetaNode {
     this.#masterKey = new MasterKeyGuard(this.#env, { machine: this.#machine, replicator: this.#replicator, fatal })
     this.#rotation = new KeyRotation(this.#env, { ...parts, control: this.#control })
     this.#security = new ClusterSecurity(env, config, {
+      files: stores.files,
       machine: this.#machine,
       replicator: this.#replicator,
       control: this.#control,

@@ -15,6 +15,7 @@ import type { NodeId } from '../../model/ids.ts'
 import { type NodeRole, securityVersion } from '../../model/access/security.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import type { Files } from '../../ports/files.ts'
 import type { CallContext, NetServer } from '../../ports/net.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { taskOf } from '../../ports/tasks.ts'
@@ -28,6 +29,7 @@ import type { ClientCertificate } from './client-certificates.ts'
 import { certificateCodes, missingCertificateCodes, otherClients } from './expiring.ts'
 import { NodeGuard } from './node-guard.ts'
 import { type MetaReport, type Overview, overviewOf, securityNotices, storageNodes } from './overview.ts'
+import { WitnessRevocations } from './witness-revocations.ts'
 
 const tickMs = 1000
 /** Ticks between polls while every member answers. A member's report rarely changes while it runs. */
@@ -36,6 +38,7 @@ const helloTimeoutMs = 1000
 
 export interface SecurityParts {
   readonly machine: MetaMachine
+  readonly files: Files
   readonly replicator: RaftReplicator
   readonly control: Pick<Control, 'current'>
   anonymous(): readonly AnonymousCaller[]
@@ -58,6 +61,7 @@ export class ClusterSecurity {
   readonly #taken = new Map<NodeId, string>()
   /** On a witness: the latest record from a leader. */
   #received: holdfast.v1.SecurityRecord | undefined
+  readonly #revocations: WitnessRevocations
   /** The value last given to `setRecorded`. */
   #applied: boolean | undefined
   #applying: Promise<void> = Promise.resolve()
@@ -70,6 +74,7 @@ export class ClusterSecurity {
     this.#env = env
     this.#config = config
     this.#parts = parts
+    this.#revocations = new WitnessRevocations(parts.files)
     const { security } = env
     const revokedMs = (role: NodeRole, node: NodeId): number | undefined => this.#revokedMs(role, node)
     const isOn = security !== undefined && security.configured !== 'off'
@@ -85,6 +90,7 @@ export class ClusterSecurity {
   async start(): Promise<void> {
     const { security } = this.#env
     if (security === undefined) return
+    if (this.#config.witness) await this.#revocations.load()
     if (this.#isRecorded()) await this.#apply(security, true)
     this.#parts.machine.onAccess(() => this.#changed(security))
     this.#schedule(security)
@@ -214,7 +220,7 @@ export class ClusterSecurity {
   #revokedMs(role: NodeRole, node: NodeId): number | undefined {
     const { machine } = this.#parts
     if (!this.#config.witness) return machine.cluster() === undefined ? undefined : machine.points.revokedMs(role, node)
-    return this.#received?.revoked.find((one) => one.role === role && one.node === node)?.revokedMs
+    return this.#revocations.revokedMs(role, node)
   }
 
   #report(): Omit<MetaReport, 'aheadMs'> {
@@ -234,9 +240,10 @@ export class ClusterSecurity {
     const { replicator } = this.#parts
     // The guard has checked that the certificate is that of `from`.
     const isLeader = request.from === replicator.status().leader && request.clusterId === replicator.clusterId()
-    const tookRecord = this.#config.witness && isLeader && context.tls?.node !== undefined
-    if (tookRecord) {
+    let tookRecord = false
+    if (this.#config.witness && isLeader && context.tls?.node !== undefined) {
       this.#received = request.security
+      tookRecord = this.#revocations.take(request.security.revoked)
       if (this.#env.security !== undefined) this.#changed(this.#env.security)
     }
     const report = this.#report()

@@ -88,6 +88,22 @@ describe('node certificates in a running cluster', function () {
     await untilHealthy()
   })
 
+  it('keeps a revocation on a witness that restarts without a leader', async () => {
+    const leader = await cluster.leader()
+    const follower = leader === 'm1' ? 'm2' : 'm1'
+    const stored = (): string => readFileSync(join(cluster.node('m3').directory, 'witness-revoked'), 'hex')
+    const before = stored()
+    expect(await cluster.run(['cert', 'revoke', 'meta', follower])).to.include({ code: 0 })
+    await until('the witness has stored it', () => stored() !== before)
+    for (const id of [leader, 'm3']) await cluster.kill(id)
+    cluster.startNode('m3')
+    await untilLogged('m3', `meta node ${follower} is revoked`)
+    cluster.startNode(leader)
+    await until('a leader answers', security)
+    await renew(follower)
+    await untilHealthy()
+  })
+
   it('lets doctor name a foreign CA', async () => {
     const other = join(cluster.directory, 'other')
     await initCertificates(other)

@@ -143,5 +143,8 @@ requires(...siteRequirements()).describe('holdfast server --systemd on a witness
       .and.not.match(/runs on the host|disks were not checked|address set/)
     expect(await witness.run(join)).to.include('was not restarted')
     expect(await witness.run('sudo holdfast status')).to.include('votes, and hears the leader')
+    const helpers = 'systemctl is-active holdfast-smart holdfast-address'
+    expect((await witness.attempt(helpers)).stdout).to.equal('inactive\ninactive\n')
+    expect(await second.run(helpers)).to.equal('active\nactive\n')
   })
 })

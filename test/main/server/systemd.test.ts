@@ -20,7 +20,7 @@ import { giveEmptyDisks, planOwnership, type Wanted } from '../../../src/main/se
 import { askSetup, offerSetup } from '../../../src/main/server/systemd/setup-socket.ts'
 import { startAsAsked } from '../../../src/main/server/systemd/unit-start.ts'
 import type { Start } from '../../../src/main/service/command.ts'
-import { installUnits } from '../../../src/main/server/systemd/units.ts'
+import { fitHelpers, installUnits } from '../../../src/main/server/systemd/units.ts'
 import { openSavedState } from '../../../src/main/server/state-files.ts'
 import { requires } from '../../support/requires.ts'
 
@@ -76,6 +76,17 @@ describe('setup under systemd', () => {
     writeFileSync(join(root, 'lib/systemd/system/holdfast-server.service'), '')
     expect(installUnits(root).join()).to.include('holdfast-smart.service has local changes')
     expect([unit('server'), unit('smart')].map(existsSync)).to.deep.equal([false, true])
+  })
+
+  it('keeps the helpers from starting on a witness, until the machine is a server', () => {
+    const paths = ['smart', 'address'].map((name) =>
+      join(root, `etc/systemd/system/holdfast-${name}.service.d/witness.conf`),
+    )
+    fitHelpers(root, '/data', true)
+    for (const path of paths)
+      expect(readFileSync(path, 'utf8')).to.include('ConditionPathExists=/data/security/master.key')
+    fitHelpers(root, '/data', false)
+    expect(paths.map(existsSync)).to.deep.equal([false, false])
   })
 
   requires({ root: uid === 0 }).it("gives only root's empty disks to the owner of a restore's directory", async () => {

@@ -41,7 +41,7 @@ import { checkRunningServer } from './restart-check.ts'
 import type { SetupRequest } from './setup-socket.ts'
 import { type Ready, startUnit } from './start-unit.ts'
 import { checkSystem, isUnitEnabled, runProgram, serverUnit, serviceOwner, unitPid } from './system.ts'
-import { allowLink, installUnits } from './units.ts'
+import { allowLink, fitHelpers, helperUnits, installUnits } from './units.ts'
 
 interface Setup {
   readonly start: Start
@@ -99,7 +99,7 @@ async function requestOf(setup: Setup, surroundings: Surroundings): Promise<Setu
 }
 
 /** Resolves to the uid of the unit's user. */
-async function prepare({ start, settings, state, installed }: Setup): Promise<number> {
+async function prepare({ start, settings, state, installed }: Setup, isWitness: boolean): Promise<number> {
   const { dir, disks } = settings
   const last = lastClusterFile(dir)
   if (last !== undefined && last.machine === undefined && !state.exists)
@@ -123,7 +123,10 @@ async function prepare({ start, settings, state, installed }: Setup): Promise<nu
   if (target !== installed) allowLink('/', target)
   if (isLinked) link(installed, target)
   for (const warning of installUnits('/')) start.warn(warning)
+  fitHelpers('/', installed, isWitness)
   await runProgram('systemctl', 'daemon-reload')
+  // An earlier start may have left them running. A masked or missing unit is no reason to fail.
+  if (isWitness) await runProgram('systemctl', 'stop', ...helperUnits()).catch(() => undefined)
   // Unlike `enable`, this also replaces a link to a unit that has moved.
   await runProgram('systemctl', 'reenable', serverUnit)
   return owner.uid
@@ -178,11 +181,11 @@ export async function runUnderSystemd(start: Start, surroundings: Surroundings):
   const token = request.variables[tokenVariable]
   const isWitness = hasJoined(state)
     ? lastClusterFile(dir)?.witness !== undefined
-    : token && parseToken(token).isWitness
+    : Boolean(token && parseToken(token).isWitness)
   // No disk may change its owner for a start that is refused.
   if (isWitness) checkWitnessStart(dir, settings, undefined)
   const wasEnabled = isUnitEnabled()
-  const uid = await prepare(setup).catch((error: unknown) => {
+  const uid = await prepare(setup, isWitness).catch((error: unknown) => {
     throw isStoreError(error) ? error : ioError('prepare', 'this machine', error)
   })
   for (const [name, value] of Object.entries(state.current.options))

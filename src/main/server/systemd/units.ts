@@ -42,17 +42,18 @@ function shippedUnit(name: string): string {
   return readFileSync(join(deploy, 'systemd', name), 'utf8')
 }
 
-/** The server's unit and those that it wants. */
-function serverUnits(): string[] {
-  const server = `${serverUnit}.service`
-  const wanted = shippedUnit(server)
+/** The units that the server's unit wants. */
+export function helperUnits(): string[] {
+  return shippedUnit(`${serverUnit}.service`)
     .split('\n')
     .flatMap((line) => (line.startsWith('Wants=') ? (line.match(/holdfast-\S+/g) ?? []) : []))
-  return [server, ...wanted]
 }
 
 /** Returns warnings. */
-export function installUnits(root: string, names: readonly string[] = serverUnits()): string[] {
+export function installUnits(
+  root: string,
+  names: readonly string[] = [`${serverUnit}.service`, ...helperUnits()],
+): string[] {
   const isPackaged = packagedUnits.some((folder) => existsSync(join(root, folder, `${serverUnit}.service`)))
   const scripts = isPackaged ? [] : readdirSync(deploy).filter((name) => name.startsWith('holdfast-'))
   for (const name of scripts)
@@ -72,6 +73,19 @@ export function installUnits(root: string, names: readonly string[] = serverUnit
     else install(path, marked(shipped), 0o644)
     return []
   })
+}
+
+/**
+ * A witness has no disks and no floating address. A drop-in cannot take back `Wants=`, so each helper gets a condition.
+ * It holds again if the machine becomes a server without `--systemd`.
+ */
+export function fitHelpers(root: string, dir: string, isWitness: boolean): void {
+  const text = `[Unit]\nConditionPathExists=${join(dir, 'security/master.key').replaceAll('%', '%%')}\n`
+  for (const name of helperUnits()) {
+    const path = join(root, localUnits, `${name}.d/witness.conf`)
+    if (isWitness) install(path, marked(text), 0o644)
+    else rmSync(path, { force: true })
+  }
 }
 
 /** systemd does not follow the link to the data directory when it orders the mounts, and StateDirectory= refuses it. */

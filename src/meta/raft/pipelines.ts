@@ -65,6 +65,8 @@ export interface PipelineHost {
 export class Pipelines {
   /** The sequence number of the append that is being written. */
   appending: number | undefined
+  /** When the log last got an entry, in monotonic time. Undefined if that was before the start. */
+  lastEntryMs: number | undefined
   readonly #host: PipelineHost
   readonly #appendSeconds: Histogram
   /** Tasks in flight. A stop waits for them. */
@@ -127,6 +129,7 @@ export class Pipelines {
 
   #append(task: AppendTask): void {
     this.#appendedMs = this.#host.env.clock.monotonicMs()
+    if (task.entries.length > 0) this.lastEntryMs = this.#appendedMs
     if (!task.mustSync) {
       this.#appended(task)
       return

@@ -119,8 +119,10 @@ function answerHello(host: ServiceHost, request: holdfast.v1.HelloRequest): hold
   const reply = host.formation.onHello({ members: config.members, configIndex: index, empty })
   const memberAddresses = request.searches ? running.others().flatMap((id) => running.transport.addressesOf(id)) : []
   const { lastIndex, lastTerm } = core.log
+  const { lastEntryMs } = running.pipelines
+  const lastAgeMs = lastEntryMs === undefined ? 0 : Math.max(1, Math.round(host.env.clock.monotonicMs() - lastEntryMs))
   const ofWitness = reply.witness === true && {
-    witnessLog: { lastIndex, lastTerm, hearsLeader: core.view.leader !== '' },
+    witnessLog: { lastIndex, lastTerm, lastAgeMs, hearsLeader: core.view.leader !== '' },
   }
   return { ...reply, ...ofWitness, memberAddresses, hearsAsker: isMember && running.transport.hears(request.from) }
 }

@@ -20,7 +20,7 @@ export function exportAdvice(disks: readonly string[]): string {
   return `"holdfast export --disk ${disks.map(shellWord).join(' ')} --into DIR" copies the objects out as files`
 }
 
-/** Ends a restore that has finished, but lacks changes that its disks knew. */
+/** Ends a restore that has finished, but lacks changes that its disks or a witness knew. */
 export function incompleteRestore(gaps: readonly string[]): StoreError {
   const next =
     'The restored cluster works, so go on with the steps above. Wipe no disk, and do not release the held deletes yet'

@@ -13,6 +13,9 @@ import { searchJournalFile } from '../journal/last-checkpoint.ts'
 import { listJournalFiles, type StoredJournal } from '../journal/stored.ts'
 import { faultOf, type Survey } from './survey.ts'
 
+/** A crash loses this much of a journal, which is the stated loss of every restore. */
+export const journalLagMs = 2000
+
 /** A point that the history of the cluster has reached, and the file or disk that shows it. */
 export interface HistoryTrace {
   /** `mark`: the leader gave it to the disk after a change of data. `damage`: a closed journal has lost its last batch. */

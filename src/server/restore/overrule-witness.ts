@@ -5,11 +5,14 @@
  * The other server can then lead no second cluster, however soon it returns.
  */
 
+import { formatDate } from '../../core/auth/dates.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
+import type { Clock } from '../../ports/clock.ts'
 import type { NetClient } from '../../ports/net.ts'
-import type { holdfast } from '../../wire/messages.ts'
 import { raftMethods } from '../../wire/methods.ts'
+import type { ReachedState } from './furthest-state.ts'
+import { journalLagMs } from './later-changes.ts'
 import { doing } from './survey.ts'
 
 const answerMs = 5000
@@ -18,26 +21,65 @@ export const restoreNodeId = 'restore'
 
 type Witnesses = Assignment['members']
 
-/** Resolves to the witnesses that have not answered. Throws CONDITION_FAILED if one hears a leader. */
+/** The last entry of a witness. */
+export interface WitnessEnd {
+  readonly id: string
+  readonly incarnation: number
+  readonly term: number
+  readonly index: number
+  /** By the clock of this machine. Undefined if the witness has restarted since. */
+  readonly timeMs: number | undefined
+}
+
+export interface WitnessAnswers {
+  readonly ends: readonly WitnessEnd[]
+  readonly silent: Witnesses
+}
+
+/** Throws CONDITION_FAILED if a witness hears a leader. */
 export async function askWitnesses(
-  net: NetClient | undefined,
+  { net, clock }: { readonly net: NetClient | undefined; readonly clock: Pick<Clock, 'wallMs'> },
   clusterId: string,
   witnesses: Witnesses,
   overrules: boolean,
-): Promise<Witnesses> {
+): Promise<WitnessAnswers> {
   const request = { from: restoreNodeId, clusterId, overrules }
-  const ask = async (address: string): Promise<holdfast.v1.WitnessLog.$Properties | undefined> => {
+  const ask = async ({ id, address }: Witnesses[number]): Promise<WitnessEnd | undefined> => {
     const hello = await net?.call(address, raftMethods.hello, request, { timeoutMs: answerMs }).catch(() => undefined)
-    return (hello?.clusterId === clusterId && hello.witnessLog) || undefined
+    if (hello?.clusterId !== clusterId || !hello.witnessLog) return undefined
+    const { hearsLeader, lastTerm: term, lastIndex: index, lastAgeMs } = hello.witnessLog
+    if (hearsLeader) {
+      const problem = `witness ${id} hears a leader, so the other server is running and takes writes`
+      const advice = 'This cluster needs no restore: repair the network between the servers'
+      throw new StoreError('CONDITION_FAILED', `${doing}: ${problem}. ${advice}`)
+    }
+    const timeMs = lastAgeMs === 0 ? undefined : clock.wallMs() - lastAgeMs
+    return { id, incarnation: hello.clusterIncarnation || 1, term, index, timeMs }
   }
-  const logs = await Promise.all(witnesses.map(({ address }) => ask(address)))
-  const following = witnesses.find((_, at) => logs[at]?.hearsLeader === true)
-  if (following !== undefined) {
-    const problem = `witness ${following.id} hears a leader, so the other server is running and takes writes`
-    const advice = 'This cluster needs no restore: repair the network between the servers'
-    throw new StoreError('CONDITION_FAILED', `${doing}: ${problem}. ${advice}`)
-  }
-  return witnesses.filter((_, at) => logs[at] === undefined)
+  const ends = await Promise.all(witnesses.map(ask))
+  return { ends: ends.flatMap((end) => end ?? []), silent: witnesses.filter((_, at) => ends[at] === undefined) }
+}
+
+/**
+ * One line for each witness that has entries which the restored state lacks. It gets no entry before this machine's Raft
+ * log, unless the other server goes on alone. Without that log, it may also be ahead by the lag of the journal.
+ */
+export function witnessGaps(
+  ends: readonly WitnessEnd[],
+  {
+    incarnation,
+    applied,
+    usesDirectory,
+  }: Pick<ReachedState, 'incarnation' | 'usesDirectory'> & {
+    readonly applied: Pick<ReachedState['applied'], 'term' | 'index' | 'timeMs'>
+  },
+): string[] {
+  const later = ends.filter((end) => {
+    const isLag = !usesDirectory && end.timeMs !== undefined && end.timeMs <= applied.timeMs + journalLagMs
+    return !isLag && (end.incarnation - incarnation || end.term - applied.term || end.index - applied.index) > 0
+  })
+  const lost = `shows that the cluster made changes after ${formatDate(applied.timeMs)}`
+  return [...new Set(later.map(({ id, index }) => `witness ${id} ${lost}, up to entry ${index}`))]
 }
 
 export function silentWitnessWarning({ id, address }: Witnesses[number]): string {

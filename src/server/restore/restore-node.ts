@@ -34,15 +34,19 @@ import type { Crypto } from '../../ports/security/crypto.ts'
 import type { Authority } from '../../ports/security/enrollment.ts'
 import type { BackupDisk } from '../backups/disk.ts'
 import { FurthestState, type NamedSource, type ReachedState, type Sources } from './furthest-state.ts'
-import { describeTrace, findTraces, firstOfEachKind, type HistoryTrace, laterThan } from './later-changes.ts'
+import {
+  describeTrace,
+  findTraces,
+  firstOfEachKind,
+  type HistoryTrace,
+  journalLagMs,
+  laterThan,
+} from './later-changes.ts'
 import { OldDirectory } from './old-directory.ts'
 import { askMachines, checkNewest, leaderLacks, type OtherMachine } from './other-machines.ts'
-import { askWitnesses, silentWitnessWarning } from './overrule-witness.ts'
+import { askWitnesses, silentWitnessWarning, witnessGaps } from './overrule-witness.ts'
 import { checkOneCluster, surveyDisks } from './survey.ts'
 import type { OnWork } from './progress.ts'
-
-/** A crash loses this much of a journal, which is the stated loss of every restore. */
-const journalLagMs = 2000
 
 export interface RestoreEnv extends Pick<Env, 'clock' | 'hasher'> {
   readonly crypto: Crypto
@@ -87,7 +91,7 @@ export interface RestoredNode extends RestoreReport {
   readonly isChosen: boolean
   /** One line for each damaged source, each history that was left out, and the machines that were not asked. */
   readonly warnings: readonly string[]
-  /** One line for each kind of proof that these disks knew changes which the restore lacks. It is then no plain success. */
+  /** One line for each kind of proof that these disks or a witness knew changes which the restore lacks. It is then no plain success. */
   readonly gaps: readonly string[]
 }
 
@@ -101,7 +105,8 @@ export async function restoreNode(env: RestoreEnv, stores: NodeStores, options: 
   const { member, ...report } = await restoreDirectory(stores, { node: 'restoring', clusterId }, async () => {
     const state = await search.build()
     const checked = await withStore(stores, stateName, (kv) => check(env, options, sources, state, kv))
-    const gaps = await withStore(stores, stateName, async (kv) => gapsOf(laterThan(kv, state, traces), state, named))
+    const later = await withStore(stores, stateName, async (kv) => laterThan(kv, state, traces))
+    const gaps = [...gapsOf(later, state, named), ...(options.replays === false ? [] : checked.gaps)]
     const isChosen = named !== undefined && options.dir !== undefined
     // A machine that remembers no cluster has only the disks.
     const mayBeTrial = options.dir !== undefined && options.laterMembers === undefined
@@ -151,7 +156,13 @@ async function check(
   sources: Sources,
   state: ReachedState,
   kv: Kv,
-): Promise<Pick<FirstMember, 'node' | 'addresses'> & { readonly seen: number; readonly warnings: string[] }> {
+): Promise<
+  Pick<FirstMember, 'node' | 'addresses'> & {
+    readonly seen: number
+    readonly warnings: string[]
+    readonly gaps: string[]
+  }
+> {
   const { current, named, dir, laterMembers = [] } = options
   const points = createPoints((key) => kv.getSync(key))
   options.checkAccess?.(points.access())
@@ -161,7 +172,7 @@ async function check(
   )
   const member = await options.memberOf(own)
   const warnings = leftOut(sources, state, points)
-  if (options.copy === true) return { ...member, seen: options.seen ?? 1, warnings }
+  if (options.copy === true) return { ...member, seen: options.seen ?? 1, warnings, gaps: [] }
   const { clusterId } = state.start
   const { members, witnesses } = membersOf(state, points, options)
   const net = await connect(env, options, points)
@@ -182,14 +193,15 @@ async function check(
       othersFollow = await isOtherHistory(state, points, current, seen)
       othersFollow ||= mark !== undefined && (await leaderLacks(net, members, { ...report, mark, index: mark.index }))
     }
-    if (!othersFollow) {
-      const silent = await askWitnesses(net, clusterId, witnesses, false)
-      await env.checkStopped(clusterId, [...members, ...silent], await storageIn(kv))
-    }
+    const ask = (overrules: boolean): ReturnType<typeof askWitnesses> =>
+      askWitnesses({ net, clock: env.clock }, clusterId, othersFollow ? [] : witnesses, overrules)
+    const asked = await ask(false)
+    if (!othersFollow) await env.checkStopped(clusterId, [...members, ...asked.silent], await storageIn(kv))
     if (named === undefined) warnings.push(...checkNewest(state, answers, dir))
     // This comes last, because a restore that is refused must leave the witness its vote.
-    if (!othersFollow) warnings.push(...(await askWitnesses(net, clusterId, witnesses, true)).map(silentWitnessWarning))
-    return { ...member, seen, warnings }
+    const overruled = await ask(true)
+    warnings.push(...overruled.silent.map(silentWitnessWarning))
+    return { ...member, seen, warnings, gaps: witnessGaps([...asked.ends, ...overruled.ends], state) }
   } finally {
     await net?.close()
   }

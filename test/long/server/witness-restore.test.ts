@@ -68,7 +68,8 @@ describe('holdfast server: alternating failures beside a witness', function () {
     // The witness cannot learn of the restore by asking.
     witness.running.child.kill('SIGSTOP')
     const { code, stdout, stderr } = await restore(alpha).finally(() => witness.running.child.kill('SIGCONT'))
-    expect(code, stdout + stderr).to.equal(0)
+    expect(code, stdout + stderr).to.equal(6)
+    expect(stderr).to.contain('the restore is incomplete: witness witness shows that the cluster made changes after')
     expect(existsSync(join(witness.dir, 'meta', 'raft-overruled'))).to.equal(true)
     await until('the witness has stopped', () =>
       witness.running.output().includes('a restore has overruled this witness'),

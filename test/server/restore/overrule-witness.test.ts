@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import type { CallContext, NetServer } from '../../../src/ports/net.ts'
-import { askWitnesses } from '../../../src/server/restore/overrule-witness.ts'
+import { askWitnesses, type WitnessAnswers, witnessGaps } from '../../../src/server/restore/overrule-witness.ts'
 import { bystander } from '../../../src/sim/cluster/run.ts'
 import { Cluster, type Host } from '../../meta/raft-cluster.ts'
 
@@ -36,12 +36,25 @@ class Pair extends Cluster {
 
   /** The error, or the witnesses that have not answered. */
   async restore(overrules = true, clusterId = this.witness.running.clusterId() ?? ''): Promise<string> {
-    const witnesses = [{ id: 'w', address: this.witness.address }]
-    const outcome = await this.outcome(
-      askWitnesses(this.net.client(bystander('restore')), clusterId, witnesses, overrules),
-    )
+    const outcome = await this.outcome(this.#ask(overrules, clusterId))
     await this.run(1000)
-    return 'error' in outcome ? String(outcome.error) : outcome.value.map(({ id }) => id).join()
+    return 'error' in outcome ? String(outcome.error) : outcome.value.silent.map(({ id }) => id).join()
+  }
+
+  #ask(overrules: boolean, clusterId = this.witness.running.clusterId() ?? ''): Promise<WitnessAnswers> {
+    const env = { net: this.net.client(bystander('restore')), clock: { wallMs: () => this.world.nowMs } }
+    return askWitnesses(env, clusterId, [{ id: 'w', address: this.witness.address }], overrules)
+  }
+
+  /** The end of a member's log, as a restored state has it. */
+  endOf(id: string): { term: number; index: number; timeMs: number } {
+    return { ...this.host(id).running.status().lastEntry!, timeMs: this.world.nowMs }
+  }
+
+  async gaps(applied: ReturnType<Pair['endOf']>, usesDirectory: boolean, incarnation = 1): Promise<string> {
+    const outcome = await this.outcome(this.#ask(false))
+    if ('error' in outcome) throw outcome.error
+    return witnessGaps(outcome.value.ends, { incarnation, applied, usesDirectory }).join()
   }
 }
 
@@ -65,6 +78,38 @@ describe('a restore beside a witness', () => {
     await pair.run(10_000)
     expect(pair.leader()).to.equal(undefined)
     expect(String(pair.witness.startError)).to.include('a restore has overruled this witness')
+  })
+
+  it('is incomplete on the server that lacks what the other committed alone (pair rule 8)', async () => {
+    const pair = await Pair.formed()
+    const stale = pair.endOf('a')
+    pair.crash(pair.host('a'))
+    await pair.run(5000)
+    await pair.propose(await pair.untilLeader(), 'y')
+    const newest = pair.endOf('b')
+    pair.crash(pair.host('b'))
+    await pair.run(5000)
+    for (const usesDirectory of [true, false]) {
+      expect(await pair.gaps(stale, usesDirectory)).to.match(/^witness w shows that the cluster made changes after/)
+      expect(await pair.gaps(newest, usesDirectory)).to.equal('')
+    }
+    // Entries of an earlier term that were never committed.
+    expect(await pair.gaps({ ...stale, term: newest.term - 1, index: newest.index + 5 }, true)).to.not.equal('')
+    expect(await pair.gaps(stale, true, 2)).to.equal('')
+  })
+
+  it('allows for the lag of a journal only without a Raft log, and only if the witness knows the time', async () => {
+    const pair = await Pair.formed()
+    const journaled = pair.endOf((await pair.untilLeader()).running.status().id)
+    await pair.propose(await pair.untilLeader(), 'y')
+    await pair.run(500)
+    await pair.loseServers()
+    expect(await pair.gaps(journaled, false)).to.equal('')
+    expect(await pair.gaps(journaled, true)).to.not.equal('')
+    pair.crash(pair.witness)
+    await pair.start(pair.witness)
+    await pair.run(1000)
+    expect(await pair.gaps(journaled, false)).to.not.equal('')
   })
 
   it('takes no vote by a question, for another cluster, or without the certificate of a meta node', async () => {

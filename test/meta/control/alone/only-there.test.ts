@@ -12,13 +12,22 @@ function chunks(use: ChunkCount['use'], copies: number, disks: number[], bytes =
 }
 
 function stripe(k: number, nodes: string): StripeCount {
-  return { kind: 'stripes', k, m: nodes.length - k, byDisk: true, nodes: [...nodes], count: 1, bytes: k * 100, ...ids }
+  return {
+    kind: 'stripes',
+    k,
+    m: nodes.length - k,
+    byDisk: true,
+    nodes: nodes.split(''),
+    count: 1,
+    bytes: k * 100,
+    ...ids,
+  }
 }
 
 const members = (...disks: number[]): ChunkCount[] => disks.map((disk) => chunks('member', 1, [disk]))
 
 function amount(counted: ChunkCount[], stripes: StripeCount[] = [], failed: number[] = []) {
-  const disks = [...'aabb'].map((machine, at) => {
+  const disks = ['a', 'a', 'b', 'b'].map((machine, at) => {
     const record = { node: machine, removed: false, state: failed.includes(at + 1) ? 'failed' : 'ok' }
     return [at + 1, { number: at + 1, machine, gone: false, record } as DiskView] as const
   })

@@ -143,8 +143,9 @@ requires(...siteRequirements()).describe('holdfast server --systemd on a witness
       .and.not.match(/runs on the host|disks were not checked|address set/)
     expect(await witness.run(join)).to.include('was not restarted')
     expect(await witness.run('sudo holdfast status')).to.include('votes, and hears the leader')
-    const helpers = 'systemctl is-active holdfast-smart holdfast-address'
-    expect((await witness.attempt(helpers)).stdout).to.equal('inactive\ninactive\n')
-    expect(await second.run(helpers)).to.equal('active\nactive\n')
+    const paths = 'sed -n s/^ConditionPathExists=//p /etc/systemd/system/holdfast-smart.service.d/witness.conf'
+    const holds = `sudo test -e ${(await witness.run(paths)).trim()}`
+    expect([(await witness.attempt(holds)).code, (await second.attempt(holds)).code]).to.deep.equal([1, 0])
+    expect((await second.attempt(paths)).code).not.to.equal(0)
   })
 })

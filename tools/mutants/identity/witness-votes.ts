@@ -19,8 +19,8 @@ export const witnessVotes: readonly Mutant[] = [
     'machine.isLost && !machine.isWitness ? memberOf',
   ]),
   mutant('witness: a restore goes on while it hears a leader', 'server/restore/overrule-witness.js', overrule, [
-    'following !== undefined',
-    'false',
+    'if (hearsLeader)',
+    'if (false)',
   ]),
   mutant('witness: it gives up its vote while it hears a leader', service, overrule, [
     'witnessLog?.hearsLeader !== false || ',

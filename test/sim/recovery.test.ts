@@ -32,6 +32,10 @@ describe('sim: recovery', () => {
     expect((await run(377)).plan).to.match(/meta of a back to copy 1, disk1 of a back to copy 0.*--restore on a/)
   })
 
+  it('names the meta directory of a member that is ahead, when no file is', async () => {
+    expect((await run(757_002_553)).plan).to.match(/--restore --backup \S+\/meta on/)
+  })
+
   it('has advice for the clone of a machine that has since joined again', async () => {
     expect((await run(117)).plan).to.match(/--join on a.*clone.*--join on a/)
   })

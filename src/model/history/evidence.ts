@@ -22,7 +22,7 @@ export interface HistoryEvidence {
   readonly timeMs: number
   /** The Raft index of that change, or 0. */
   readonly index: number
-  /** For a file: the data directory of its machine. It may be empty. */
+  /** For a file or a member: the data directory of its machine. It may be empty. */
   readonly dataDirectory: string
 }
 
@@ -81,11 +81,13 @@ export function showEvidence(
 /** The first command never hides an object that clients can read now. */
 function adviceOnFile({ kind, machine, place, timeMs, dataDirectory }: HistoryEvidence, lastWriteMs: number): string {
   const dir = dataDirectory || 'DIR'
-  const copy = `run "${copyCommand(dir, place)}" on machine ${machine} and copy them back (docs/operating/backup.md, Two histories)`
+  // A running member has locked its directory.
+  const when = kind === 'member' ? ' while its server is stopped,' : ''
+  const copy = `run "${copyCommand(dir, place)}" on machine ${machine}${when} and copy them back (docs/operating/backup.md, Two histories)`
   const move = `run "${restoreCommand(dir, place)}" on machine ${machine}`
   if (kind === 'abandoned') return `if you need its objects, ${copy}. Then resume deletes`
   if (lastWriteMs <= timeMs)
-    return `to continue from that ${kind}, and set aside what only the present metadata has, ${move}`
+    return `to continue from that ${kind === 'member' ? 'meta node' : kind}, and set aside what only the present metadata has, ${move}`
   return `clients have written since. If older objects are missing, ${copy}. Then resume deletes. Only to set aside all that was written since, ${move}`
 }
 
@@ -98,6 +100,7 @@ export function adviceOnEvidence(evidence: readonly HistoryEvidence[], lastWrite
     return 'this metadata lacks only what was written to that copy, so resume deletes unless you need that'
   if (isFile(best) || best.kind === 'abandoned') return adviceOnFile(best, lastWriteMs)
   if (best.kind === 'member') {
+    if (best.dataDirectory !== '') return adviceOnFile({ ...best, place: `${best.dataDirectory}/meta` }, lastWriteMs)
     return `keep the directory of meta node ${best.place}, and choose the history to continue (docs/operating/metadata.md, Stale metadata)`
   }
   return 'start every machine, and put back the newest metadata directory or restore a newer backup if there is one'

@@ -1,6 +1,6 @@
 /** Three servers, of which some start from old copies of the whole machine (docs/RULES.md, history rules 1 and 5). */
 
-import { readdirSync } from 'node:fs'
+import { readdirSync, rmSync } from 'node:fs'
 import { expect } from 'chai'
 import { until } from '../../support/processes.ts'
 import { adviceIn, followAdvice } from '../../support/server/advice.ts'
@@ -20,7 +20,7 @@ async function join([a, b, c]: Three): Promise<void> {
 }
 
 /** Leaves a and b on a history that is longer than that of c, and lacks the keys `lost`. */
-async function revertMajority([a, b, c]: Three): Promise<{ lost: string[]; written: string[] }> {
+async function revertMajority([a, b, c]: Three, damage = () => {}): Promise<{ lost: string[]; written: string[] }> {
   await a.start(['--init'])
   await join([a, b, c])
   await stop(a, b, c)
@@ -31,6 +31,7 @@ async function revertMajority([a, b, c]: Three): Promise<{ lost: string[]; writt
   await a.ok('fsck')
   await stop(a, b, c)
   revert()
+  damage()
   await start(a, b)
   const written = await putPhotos(a, 'stale', 100)
   await c.start()
@@ -53,6 +54,26 @@ describe('long: a reverted majority that the operator keeps', () => {
     expect(setAside()).to.have.length(1)
     await expectStored(c, 'photos', written)
     await a.ok('fsck --deep')
+  })
+})
+
+describe('long: a reverted majority, when only the meta directory of the third machine is ahead', () => {
+  const machine = testMachines()
+
+  it('opens a copy of that directory, and continues from it, with the commands in the status', async () => {
+    const [a, b, c] = ['a', 'b', 'c'].map(machine) as Three
+    const dropFiles = (): void => rmSync(`${c.disk}/meta-backups`, { recursive: true })
+    const { lost } = await revertMajority([a, b, c], dropFiles)
+    await untilHeld(a, { kind: 'member', dataDirectory: c.dir })
+    const advice = await a.ok('deletes status')
+    expect(advice, advice).to.include(`--restore --backup ${c.dir}/meta`)
+    expect(advice).to.include('on machine c while its server is stopped')
+    await c.stop()
+    await followAdvice(c, advice, { only: '--copy' })
+    await followAdvice(c, advice, { only: '--restore' })
+    await c.start()
+    for (const one of [c, a, b])
+      await until('the objects are back', () => expectStored(one, 'photos', lost).then(() => true))
   })
 })
 

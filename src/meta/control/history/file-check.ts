@@ -39,6 +39,7 @@ export class FileCheck {
 
   async judge(report: HistoryReport): Promise<HistoryStanding> {
     const { kind, machine, path: place, timeMs, incarnation, index, mark, dataDirectory = '' } = report
+    this.#hold.noteDirectory(machine, dataDirectory)
     // Advice to move back would undo the operator's choice.
     const shown = this.#isAbandoned(report) ? 'abandoned' : kind
     const evidence: HistoryEvidence = { kind: shown, machine, place, timeMs, index, dataDirectory }

@@ -30,6 +30,8 @@ export class Hold {
   /** What the state cannot store below cluster version 5. */
   readonly #remembered = new Map<string, HistoryEvidence | 'given-up'>()
   #rememberedEvidence: readonly HistoryEvidence[] = []
+  /** By machine. A meta node does not report its data directory, but the advice needs it. */
+  readonly #directories = new Map<string, string>()
 
   constructor(context: LeaderContext, leases: Pick<Leases, 'expireOpen'>) {
     this.#context = context
@@ -38,7 +40,14 @@ export class Hold {
 
   /** The most useful comes first. */
   get evidence(): readonly HistoryEvidence[] {
-    return this.#rememberedEvidence.reduce(withEvidence, readHold(this.#context.points.records).evidence)
+    const all = this.#rememberedEvidence.reduce(withEvidence, readHold(this.#context.points.records).evidence)
+    return all.map((one) =>
+      one.kind === 'member' ? { ...one, dataDirectory: this.#directories.get(one.machine) ?? '' } : one,
+    )
+  }
+
+  noteDirectory(machine: string, dataDirectory: string): void {
+    if (dataDirectory !== '' && this.#directories.size < rememberedMax) this.#directories.set(machine, dataDirectory)
   }
 
   /** The time of the last put or delete, or 0. Only a later commit removes the record of an outcome. */

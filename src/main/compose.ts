@@ -37,6 +37,11 @@ export function socketDirectory(): string | undefined {
   return lane && directory.startsWith('/') ? directory : undefined
 }
 
+/** Without `security`, its connections use plain text. */
+export function createNodeNet(log: Env['log'], security: ClientSecurity | undefined): Env['net'] {
+  return createGrpcClient({ log, lane, inProcess, socketDirectory: socketDirectory(), security })
+}
+
 export interface NodeEnvOptions extends WithTasks {
   /** Events below this level are dropped; default `info`. */
   readonly level?: LogLevel
@@ -63,7 +68,6 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
     watchActivity(({ delayMs }) => delay.observe(delayMs / 1000))
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
-  const dialing = { log, lane, inProcess, socketDirectory: socketDirectory(), security: options.clientSecurity }
   const by = options.fields?.['by']
   const clock = createNodeClock()
   return {
@@ -73,7 +77,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
     crypto: nodeCrypto,
     hasher: await createXxHasher(),
     erasureKernel: createSimdKernel(plainKernel),
-    net: createGrpcClient(dialing),
+    net: createNodeNet(log, options.clientSecurity),
     log,
     metrics,
     tracer: await findTracer(packageVersion, by === undefined ? undefined : String(by)),

@@ -10,6 +10,7 @@ import { type ActionEntry, actionWarning, parseAction } from './foreign/actions.
 import { settleKeys } from './foreign/keys.ts'
 import { isOtherService } from './foreign/names.ts'
 import { isObject, itemsOf, type Json, type JsonObject, readJson, refusePolicy } from './json.ts'
+import { isRightsStatement } from './minio/admin-rights.ts'
 import { parseMinioClauses } from './minio/clauses.ts'
 import { type Pattern, parsePattern, variablesOf } from './pattern.ts'
 import { arnPrefix, clusterResource, webhookArnPrefix } from './request.ts'
@@ -107,7 +108,8 @@ function compileMinio(name: string, document: JsonObject, further: readonly stri
   const statements = itemsOf(body ?? refusePolicy(top, 'Statement is missing'), 'Statement').map(
     ([value, at]): Statement => {
       const source = elementsOf(value, at, [...statementElements, ...further])
-      if (further.includes('Principal') && !isForEveryone(source)) return parseStatement(source, at)
+      if (further.includes('Principal') ? !isForEveryone(source) : isRightsStatement(source))
+        return parseStatement(source, at)
       const effect = effectOf(source, at)
       const clauses = parseMinioClauses(source, at)
       const unused = { actionGroups: [], onAnyResource: [], lackingKeys: [] }

@@ -29,7 +29,7 @@ export interface FlushableAuditLog extends AuditLog {
 
 /** Copies the known fields in a fixed order, so that nothing else a caller attaches is written. */
 function fieldsOf(entry: AuditEntry): LogFields {
-  const { who, key, parent, session, role, scoped, call, action, resource, from, result, trace } = entry
+  const { who, key, parent, session, role, scoped, call, action, resource, from, client, result, trace } = entry
   const cut = (text: string | undefined): string | undefined => text?.slice(0, fieldLengthMax)
   return {
     who: cut(who),
@@ -42,6 +42,7 @@ function fieldsOf(entry: AuditEntry): LogFields {
     action,
     resource: cut(resource),
     from,
+    client,
     result,
     trace,
   }

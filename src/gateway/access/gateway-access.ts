@@ -12,6 +12,7 @@ import {
   type AccessRequest,
   allBucketsResource,
   bucketResource,
+  clusterResource,
   type Context,
   isObjectAction,
   objectResource,
@@ -199,7 +200,8 @@ function question(request: AuthorizerRequest, shared: Context, intent: Intent): 
   const aliases = requestAliases(request)
   const effect = aliases ? { ...intent.effect, aliases: { ...aliases, ...intent.effect?.aliases } } : intent.effect
   const asked = { action, resource: intent.resource ?? resourceOf(action, name, key), context, effect, sent: request }
-  const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
+  const isOnServer = action === 's3:ListAllMyBuckets' || intent.resource === clusterResource
+  const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && !isOnServer
   const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
     decide(signer ?? nobody, signer === request.signer ? asked : withGroupsOf(signer, asked), {
       bucket:

@@ -91,7 +91,7 @@ export class Calls {
   create(
     progress: Progress,
     head: RequestHead,
-    operation: Operation,
+    operation: Pick<Operation, 'name'>,
     caller: Caller | undefined,
   ): S3Call | Promise<S3Call> {
     if (caller !== undefined) this.#parts.limits.admit(caller.key)

@@ -43,6 +43,12 @@ export interface S3ServerParts extends CallParts, Pick<Env, 'entropy' | 'log' | 
   readonly silenceMs?: number | undefined
 }
 
+/** An API beside S3 on the same port. It shares the signatures, the limits and the access log. */
+export interface OtherApi {
+  answer(calls: Calls, progress: Progress, head: RequestHead): Promise<S3Response>
+  readonly errorResponse: (failure: S3Error, requestId: string) => S3Response
+}
+
 interface Served extends Progress, Outcome {
   /** The source of a download, which is closed when the request ends. */
   source?: AsyncIterator<Uint8Array>
@@ -75,8 +81,9 @@ export class S3Server {
   }
 
   /** Never rejects. */
-  async answer(request: RawWebRequest): Promise<Answer> {
+  async answer(request: RawWebRequest, api?: OtherApi): Promise<Answer> {
     const served = this.#begin(request)
+    if (api !== undefined) return this.#answerOther(served, api)
     let answer: Answer
     try {
       const head = readHead(request, this.#parts.site)
@@ -102,6 +109,20 @@ export class S3Server {
     if (served.head?.headers['origin'] !== undefined) answer = await this.#withCors(served, served.head, answer)
     served.status = answer.status
     if ('body' in answer && request.method !== 'HEAD') served.sentBytes = answer.body.length
+    return answer
+  }
+
+  async #answerOther(served: Served, api: OtherApi): Promise<Answer> {
+    let response: S3Response
+    try {
+      served.head = { ...readHead(served.request, this.#parts.site), bucket: '', key: '' }
+      response = await api.answer(this.#calls, served, served.head)
+    } catch (error) {
+      response = api.errorResponse(this.#failure(served, error), served.id)
+    }
+    const answer = answerOf(response, { ...this.#headers(served), 'cache-control': 'no-store' })
+    served.status = answer.status
+    if ('body' in answer) served.sentBytes = answer.body.length
     return answer
   }
 

@@ -11,7 +11,7 @@ import { createBatchedLog } from '../../drivers/telemetry/log-json.ts'
 import { GatewayAccess, type ShareChange } from '../../gateway/access/gateway-access.ts'
 import { CallRecords } from '../../gateway/grpc/call-records.ts'
 import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
-import { withoutMinioAdmin } from '../../gateway/s3/minio/admin-routes.ts'
+import { type S3Handler, withMinioAdmin } from '../../gateway/s3/minio/admin-routes.ts'
 import { withMinioHealth } from '../../gateway/s3/minio/health.ts'
 import { minioOperations } from '../../gateway/s3/minio/operations.ts'
 import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
@@ -20,10 +20,10 @@ import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import type { ProcessName } from '../../model/tasks/tasks.ts'
 import type { Clock } from '../../ports/clock.ts'
+import type { DeriveKey } from '../../ports/compute/key-derivation.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
 import type { Sample } from '../../ports/metrics.ts'
-import type { RawWebHandler } from '../../ports/web.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
@@ -31,6 +31,7 @@ import { UsageMeter } from '../../telemetry/usage-meter.ts'
 import { Cleanups, openServiceEnv } from '../service/service-env.ts'
 import { ClusterWatch, type WatchParts } from './cluster-watch.ts'
 import { identityOf } from './identity.ts'
+import { createMinioAdmin } from './minio-admin.ts'
 import { listenObjects, type ObjectsPort } from './objects-port.ts'
 import { refusePlainHttp } from './plain-http.ts'
 import { withProbes } from './probes.ts'
@@ -83,6 +84,7 @@ export type ServingOverrides = Partial<
     /** The metrics of all workers. */
     readonly allMetrics?: () => Promise<string>
     readonly shareChange?: ShareChange
+    readonly deriveKey?: DeriveKey
     /** Called before each S3 request. */
     readonly onRequest?: () => void
   }
@@ -119,10 +121,10 @@ function loadMeter({ connections }: WebServer): () => WorkerLoad {
   }
 }
 
-function preceded(onRequest: (() => void) | undefined, s3: S3Server): RawWebHandler {
-  return (request) => {
+function preceded(onRequest: (() => void) | undefined, s3: S3Server): S3Handler {
+  return (request, api) => {
     onRequest?.()
-    return s3.answer(request)
+    return s3.answer(request, api)
   }
 }
 
@@ -154,7 +156,8 @@ async function listen(
 ): Promise<Omit<OwnServing, 'stop'>> {
   const { connection, region, write } = settings
   const published = followPublic(settings.serverDir)
-  const { env, certificate, contextFor, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
+  const opened = await openServiceEnv(settings, 'gateway', fields, cleanups)
+  const { env, certificate, contextFor, certificates } = opened
   const ownName = (): ProcessName => processOf(settings, server.port, fields)
   const { members, store, meter } = openClient({ ...env, log: overrides.log ?? env.log }, settings, ownName, cleanups)
   const limits = overrides.limits ?? new RequestLimits(env.clock)
@@ -186,7 +189,8 @@ async function listen(
   const check = (): string | undefined => watch.check()
   const metrics = (): string => env.metrics.render()
   const ready = (): boolean => check() === undefined
-  const answer = withoutMinioAdmin(preceded(overrides.onRequest, s3), parts)
+  const admin = createMinioAdmin(opened, connection.meta, members, overrides.deriveKey)
+  const answer = withMinioAdmin(preceded(overrides.onRequest, s3), admin, parts)
   const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
     notReady: check,

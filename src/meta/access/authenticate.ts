@@ -132,13 +132,19 @@ export class Authenticator {
 
   /** Any client can name a browser. That replaces its own connection only if it has a gateway's certificate. */
   #contexts(subject: KnownSubject, nowMs: number): [Context, ...Context[]] {
-    const { relayed, peer, tls } = this.#context
+    const { relayed, peer } = this.#context
     const own = contextOf({ ...subject, sourceIp: peerIpOf(peer), ...nativeTransport, nowMs })
     if (relayed === undefined) return [own]
     // The console of 0.4 reports plain HTTP on loopback, which crosses no network.
     const isLocal = !relayed.isTls && isLoopbackIp(relayed.sourceIp)
     const ofBrowser = contextOf({ ...subject, ...relayed, ...(isLocal && nativeTransport), nowMs })
-    const isProven = tls?.node?.role === 'gateway' && this.#refusalOf(tls.node, nowMs) === undefined
-    return isProven ? [ofBrowser] : [ofBrowser, own]
+    return this.provenClient(nowMs) === undefined ? [ofBrowser, own] : [ofBrowser]
+  }
+
+  /** The address of the client for which a console or a gateway calls, if a gateway's certificate vouches for it. */
+  provenClient(nowMs: number): string | undefined {
+    const { relayed, tls } = this.#context
+    const isProven = tls?.node?.role === 'gateway' && relayed && this.#refusalOf(tls.node, nowMs) === undefined
+    return isProven ? relayed.sourceIp : undefined
   }
 }

@@ -22,6 +22,7 @@ export interface AuditedCall {
   /** The id of a rejected key, if such a key exists. Any other text might be a secret in the wrong field. */
   readonly rejectedKey?: string | undefined
   readonly host: string
+  readonly client?: string | undefined
   readonly trace: number
   readonly needs: readonly Need[]
   readonly subject: string | undefined
@@ -46,6 +47,7 @@ export function recordCall(audit: AuditLog, call: AuditedCall, result: ErrorCode
       action: need?.action,
       resource: call.subject?.slice(0, subjectLengthMax) ?? need?.resource,
       from: call.host,
+      ...(call.client !== undefined && { client: call.client }),
       result,
       trace: call.trace > 0 ? formatTrace(call.trace) : undefined,
     }

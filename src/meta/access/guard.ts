@@ -291,7 +291,9 @@ export class ConnectionGuard {
       // A request with a malformed name is recorded without it.
     }
     const subject = rule.subject?.(call.request, reply)
-    return { path: method.path, principal, host: this.#host, trace, needs, subject, readsOnly: rule.readsOnly === true }
+    const client = this.#authenticator.provenClient(this.#guard.deps.clock.wallMs())
+    const readsOnly = rule.readsOnly === true
+    return { path: method.path, principal, host: this.#host, client, trace, needs, subject, readsOnly }
   }
 
   /** The guard of this connection with other parts, such as a draft of the state. */

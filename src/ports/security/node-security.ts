@@ -19,6 +19,8 @@ export interface AuditEntry {
   readonly role?: string
   /** A policy narrows the key. */
   readonly scoped?: true
+  /** The address of the client for which a console or a gateway has made the call. */
+  readonly client?: string
   /** The RPC or route. */
   readonly call: string
   /** The policy action. */

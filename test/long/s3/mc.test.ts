@@ -77,8 +77,20 @@ requires('mc', 'tar').describe('mc against holdfast server', () => {
     expect(await mc('find hf/files')).to.equal('hf/files/tagged')
   })
 
+  it('adds a user through a gateway whose machine does not lead, and shows all machines', async () => {
+    await mc('admin user add hf app app-secret')
+    await mc('admin policy attach hf readwrite --user app')
+    expect(await mc('admin user info hf app')).to.include('PolicyName: readwrite')
+    expect(await mc('admin info hf')).to.include('3 drives online, 0 drives offline')
+  })
+
   it('stops with the reason where Holdfast lacks a feature', async () => {
-    for (const args of ['admin info hf', 'replicate status hf/files', 'cat --zip hf/files/a.zip/b', 'watch hf']) {
+    for (const args of [
+      'admin config get hf region',
+      'replicate status hf/files',
+      'cat --zip hf/files/a.zip/b',
+      'watch hf',
+    ]) {
       const { stdout, stderr } = await start(args).ended
       expect(stdout + stderr, args).to.match(/Holdfast does not implement|is not supported/)
     }

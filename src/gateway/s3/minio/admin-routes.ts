@@ -1,20 +1,25 @@
 /**
- * Refuses MinIO's admin and metrics routes, which S3 would read as objects of a bucket named `minio`.
- * If that bucket exists, only MinIO's admin clients are refused: `mc admin user add` would otherwise store an object.
+ * Serves or refuses MinIO's admin and metrics routes, which S3 would read as objects of a bucket named `minio`.
+ * If that bucket exists, only MinIO's admin clients get these routes.
  */
 
 import { readHead } from '../../../core/s3/request/head.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { RawWebHandler, RawWebRequest } from '../../../ports/web.ts'
+import type { MinioAdmin } from '../../minio-admin/service.ts'
 import { answerOf, errorXml } from '../answers.ts'
+import type { OtherApi } from '../server.ts'
 import type { HealthParts } from './health.ts'
 import { notImplemented } from './refusals.ts'
 
 const route = /^\/minio\/(?:(admin|kms)\/v\d+\/|v2\/metrics\/|metrics\/v3|prometheus\/metrics)/
 const adminClient = /madmin|minio-(py|java)/
 
-export function withoutMinioAdmin(
-  s3: RawWebHandler,
+export type S3Handler = (request: RawWebRequest, api?: OtherApi) => ReturnType<RawWebHandler>
+
+export function withMinioAdmin(
+  s3: S3Handler,
+  admin: Pick<MinioAdmin, 'apiFor'>,
   { store, site }: Pick<HealthParts, 'store' | 'site'>,
 ): RawWebHandler {
   const hasBucket = (): Promise<boolean> =>
@@ -24,8 +29,10 @@ export function withoutMinioAdmin(
     const { headers, isVirtualHost } = readHead({ method, rawHeaders, from, isTls, target: '/' }, site)
     const isAdminClient = isAdmin && adminClient.test(headers['user-agent'] ?? '')
     if (!isAdminClient && (isVirtualHost || (await hasBucket()))) return s3(request)
+    const api = admin.apiFor(method, request.target)
+    if (api !== undefined) return s3(request, api)
     const refusal = isAdmin
-      ? notImplemented("MinIO's admin API", 'Use the command "holdfast" or its console')
+      ? notImplemented("this part of MinIO's admin API", 'Use the command "holdfast" or its console')
       : notImplemented("MinIO's metrics", 'See "holdfast help monitoring"')
     return answerOf({ status: refusal.status, body: errorXml(refusal, { id: '' }) }, {})
   }

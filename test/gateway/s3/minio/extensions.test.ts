@@ -187,8 +187,8 @@ describe("MinIO's additions to S3", () => {
     expect((await put('?tagging', body)).status).to.equal(204)
   })
 
-  it('refuses the admin API and the metrics, but not the objects of a bucket named minio', async () => {
-    const call = { method: 'PUT', path: '/minio/admin/v3/add-user', body: 'x' }
+  it('refuses the rest of the admin API and the metrics, but not the objects of a bucket named minio', async () => {
+    const call = { method: 'PUT', path: '/minio/admin/v3/set-config-kv', body: 'x' }
     expect((await kit.send(call)).status).to.equal(501)
     expect((await kit.send({ path: '/minio/v2/metrics/cluster', as: 'anonymous' })).status).to.equal(501)
     await kit.send({ method: 'PUT', path: '/minio' })

@@ -107,6 +107,10 @@ export class GatewayAccess {
     return this.#buckets.has(name)
   }
 
+  forgetKey(accessKeyId: string): void {
+    this.#signers.forget(accessKeyId)
+  }
+
   forgetBucket(name: string): void {
     this.#buckets.drop(name)
   }

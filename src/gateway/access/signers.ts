@@ -90,6 +90,13 @@ export class Signers {
     return signer
   }
 
+  /** Makes the next use of a stored key look it up. */
+  forget(id: string): void {
+    this.#known.drop(id)
+    // An unchanged epoch would confirm the old key.
+    this.#epoch.drop('')
+  }
+
   async reload({ accessKeyId, sessionToken }: Signer): Promise<Signer | undefined> {
     return (await this.#known.reload(nameOf(accessKeyId, sessionToken))).value
   }

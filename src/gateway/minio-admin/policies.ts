@@ -46,7 +46,7 @@ async function describePolicy(request: AdminRequest): Promise<S3Response> {
 
 async function listPolicies({ cluster }: AdminRequest): Promise<S3Response> {
   const { policies } = await cluster.call('listPolicies', {})
-  const names = policies.flatMap(({ name = '', builtIn }) => (builtIn === true ? [] : [name]))
+  const names = policies.flatMap(({ name, builtIn }) => (builtIn === true ? [] : [name]))
   const all = new Map<string, Json>(cannedPolicies)
   const read = async (name: string): Promise<void> => {
     const stored = await cluster.findPolicy(name)

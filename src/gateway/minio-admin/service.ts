@@ -9,6 +9,7 @@ import { Semaphore } from '../../base/async/semaphore.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import type { RequestHead } from '../../core/s3/request/head.ts'
 import type { Credentials, RelayedClient } from '../../model/access/security.ts'
+import type { GatewayAccess } from '../access/gateway-access.ts'
 import type { S3Response } from '../s3/call.ts'
 import type { Calls, Progress } from '../s3/calls.ts'
 import type { OtherApi } from '../s3/server.ts'
@@ -32,6 +33,7 @@ const routes: ReadonlyMap<string, Route> = new Map(
 )
 
 export interface MinioAdminParts extends RequestParts {
+  readonly access: Pick<GatewayAccess, 'forgetKey'>
   readonly connect: (credentials: Credentials, client: RelayedClient, signal: AbortSignal) => CallerCluster
 }
 
@@ -71,7 +73,10 @@ export class MinioAdmin {
       try {
         const request = new AdminRequest(this.#parts, call, caller.key, cluster, body)
         await request.require(route.needs, route.attempt(request))
-        return (await route.run(request)) ?? {}
+        const response = await route.run(request)
+        // A script may use a new secret at once.
+        if (call.method !== 'GET') this.#parts.access.forgetKey(request.parameter('accessKey'))
+        return response ?? {}
       } catch (error) {
         throw asAdminError(error, route.codes)
       } finally {

@@ -36,7 +36,7 @@ async function planUser(cluster: CallerCluster, id: string, secret: string, disa
   const isSame = (await cluster.call('compareSecrets', { keys: [{ id, secret }] })).matches[0] === true
   if (isSame && own.disabled === true && !disabled)
     refuse('XMinioIAMActionNotAllowed', 'This key is disabled: give a new secret, or run "holdfast key enable".')
-  const { label = '', policy, expiresMs = 0 } = own
+  const { label, policy, expiresMs } = own
   const addKey = { user: name, key: { ...key, expiresMs }, label, ...(policy && { policy }) }
   return [...(isSame ? [] : [{ revokeKey: { id, keepChildren: true } }]), { addKey }, ...status]
 }
@@ -139,7 +139,9 @@ export const userRoutes: Routes = {
     needs: toManage,
     attempt: () => ({ changeGroup: {} }),
     codes: { ...noUser, CONDITION_FAILED: 'XMinioAdminGroupNotEmpty' },
-    run: async ({ cluster, body }) => void (await cluster.change(() => planMembers(cluster, new Fields(body)))),
+    run: async ({ cluster, body }) => {
+      await cluster.change(() => planMembers(cluster, new Fields(body)))
+    },
   },
   'GET group': {
     name: 'GetGroup',

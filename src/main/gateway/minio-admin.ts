@@ -1,6 +1,7 @@
 /** Assembles MinIO's admin API for a gateway. */
 
 import { createKeyDerivation } from '../../drivers/digests/key-derivation.ts'
+import type { GatewayAccess } from '../../gateway/access/gateway-access.ts'
 import { CallerCluster } from '../../gateway/minio-admin/cluster.ts'
 import { MinioAdmin } from '../../gateway/minio-admin/service.ts'
 import type { DeriveKey } from '../../ports/compute/key-derivation.ts'
@@ -11,11 +12,11 @@ import type { ServiceEnv } from '../service/service-env.ts'
 /** A connection with a key acts as that key's user. The gateway's certificate only vouches for the client's address. */
 export function createMinioAdmin(
   { env, clientSecurity }: Pick<ServiceEnv, 'env' | 'clientSecurity'>,
-  meta: readonly string[],
-  members: MemberAddresses,
+  { meta, members, access }: { meta: readonly string[]; members: MemberAddresses; access: GatewayAccess },
   deriveKey: DeriveKey = createKeyDerivation(),
 ): MinioAdmin {
   return new MinioAdmin({
+    access,
     deriveKey,
     entropy: env.entropy,
     connect: (credentials, relayed, signal) => {

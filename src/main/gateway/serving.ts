@@ -189,7 +189,7 @@ async function listen(
   const check = (): string | undefined => watch.check()
   const metrics = (): string => env.metrics.render()
   const ready = (): boolean => check() === undefined
-  const admin = createMinioAdmin(opened, connection.meta, members, overrides.deriveKey)
+  const admin = createMinioAdmin(opened, { meta: connection.meta, members, access }, overrides.deriveKey)
   const answer = withMinioAdmin(preceded(overrides.onRequest, s3), admin, parts)
   const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
@@ -229,15 +229,8 @@ async function listen(
     return cleanups.run()
   }
   const { port, accept, keepAlive, rebalance, shed } = server
-  const web = {
-    port,
-    accept,
-    keepAlive,
-    rebalance,
-    shed,
-    load: loadMeter(server),
-    forgetBucket: access.forgetBucket.bind(access),
-  }
+  const forgetBucket = access.forgetBucket.bind(access)
+  const web = { port, accept, keepAlive, rebalance, shed, load: loadMeter(server), forgetBucket }
   return { ...web, ready: (waitMs) => watch.start(waitMs), notReady, check, metrics, retire, leave }
 }
 

@@ -1,3 +1,5 @@
+/** The encrypted bodies of MinIO's admin API, and the derivation of their keys. */
+
 import { expect } from 'chai'
 import fc from 'fast-check'
 import { createKeyDerivation } from '../../../src/drivers/digests/key-derivation.ts'

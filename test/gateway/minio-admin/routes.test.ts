@@ -56,6 +56,13 @@ describe("MinIO's admin API", () => {
     expect((await userNamed('app'))?.policies).to.eql(['minio-writeonly'])
   })
 
+  it('accepts a new secret at once, although the old one is cached', async () => {
+    for (const secretAccessKey of ['secret-1', 'secret-2', 'secret-3']) {
+      await ok('PUT add-user?accessKey=rotated', enabled(secretAccessKey))
+      expect((await as({ accessKeyId: 'rotated', secretAccessKey })('GET info')).result).to.equal('AccessDenied')
+    }
+  })
+
   it('serves scripts that run at the same time', async () => {
     const script = async (name: string): Promise<void> => {
       await ok(`PUT add-user?accessKey=${name}`, enabled('a-secret'))
@@ -188,7 +195,9 @@ describe("MinIO's admin API", () => {
     ]
     for (const [key, lines] of refused) {
       for (const line of lines)
-        expect((await as(key)(line, /^P/.test(line) ? enabled('a-secret') : '')).result, line).to.equal('AccessDenied')
+        expect((await as(key)(line, line.startsWith('P') ? enabled('a-secret') : '')).result, line).to.equal(
+          'AccessDenied',
+        )
     }
     const path = '/minio/admin/v3/list-users'
     expect((await sendRaw(kit.endpoint, { path })).status).to.equal(403)

@@ -78,7 +78,10 @@ requires('mc', 'tar').describe('mc against holdfast server', () => {
   })
 
   it('adds a user through a gateway whose machine does not lead, and shows all machines', async () => {
-    await mc('admin user add hf app app-secret')
+    const add = 'admin user add hf app app-secret'
+    expect((await start(add).ended).stderr).to.include('User s3 is not allowed holdfast:ManageAccess')
+    await machine('a').ok('policy attach admin s3')
+    await mc(add)
     await mc('admin policy attach hf readwrite --user app')
     expect(await mc('admin user info hf app')).to.include('PolicyName: readwrite')
     expect(await mc('admin info hf')).to.include('3 drives online, 0 drives offline')

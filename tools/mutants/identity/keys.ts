@@ -1,4 +1,4 @@
-/** Mutants of identity rules 1 to 6: scopes, groups, and stored and temporary keys. */
+/** Mutants of identity rules 1 to 6 and 13: scopes, groups, stored and temporary keys, and MinIO's admin API. */
 
 import { type Finder, type Mutant, mutant } from '../mutant.ts'
 
@@ -6,12 +6,17 @@ const scope: Finder = { by: 'test', file: 'test/core/auth/scope.test.js' }
 const keys: Finder = { by: 'test', file: 'test/meta/identity/keys.test.js' }
 const sessions: Finder = { by: 'test', file: 'test/meta/identity/sessions.test.js' }
 const cache: Finder = { by: 'test', file: 'test/gateway/access/signers.test.js' }
+const adminApi: Finder = { by: 'test', file: 'test/gateway/minio-admin/routes.test.js' }
 const decide = 'core/auth/decide.js'
 const principal = 'meta/access/principal.js'
 const identify = 'meta/identity/identify.js'
 const signers = 'gateway/access/signers.js'
 
 export const limitedKeys: readonly Mutant[] = [
+  mutant('identity: the admin API checks no right', 'gateway/minio-admin/service.js', adminApi, [
+    'await request.require(route.needs, route.attempt(request))',
+    '',
+  ]),
   mutant('identity: a scope is ignored', decide, scope, ['!scopeAllows(subject.scope, request)', 'false']),
   mutant('identity: a scope does not see the tags of an object', decide, scope, [
     'scope?.readsObject === true',

@@ -31,7 +31,7 @@ async function createPolicy(request: AdminRequest): Promise<undefined> {
   const before = await cluster.findPolicy(name)
   // Its users must not get the rights of a namesake.
   if (before !== undefined && !isInDialect(before)) {
-    const advice = 'use another name, or change it with "holdfast policy put"'
+    const advice = 'use another name, or change it with "holdfast policy put NAME FILE"'
     refuse('XMinioIAMActionNotAllowed', `Policy ${quote(name)} exists, and is not in MinIO's dialect: ${advice}.`)
   }
   await cluster.call('putPolicy', { name, document })

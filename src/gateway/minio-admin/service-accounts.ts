@@ -163,7 +163,7 @@ async function updateAccount(request: AdminRequest): Promise<S3Response> {
       if (!isRenamed && policy === key.policy && expiresMs === key.expiresMs) return [setStatus]
       refuse(
         'NotImplemented',
-        'Holdfast changes the policy, name or expiry of a key only with its secret: add --secret-key.',
+        'Holdfast changes the policy, name or expiry of a key only with its secret: give the secret key too.',
       )
     }
     checked('XMinioAdminInvalidSecretKey', () => checkSecret(secret, true))

@@ -35,7 +35,7 @@ async function planUser(cluster: CallerCluster, id: string, secret: string, disa
   }
   const isSame = (await cluster.call('compareSecrets', { keys: [{ id, secret }] })).matches[0] === true
   if (isSame && own.disabled === true && !disabled)
-    refuse('XMinioIAMActionNotAllowed', 'This key is disabled: give a new secret, or run "holdfast key enable".')
+    refuse('XMinioIAMActionNotAllowed', 'This key is disabled: give a new secret, or run "holdfast key enable ID".')
   const { label, policy, expiresMs } = own
   const addKey = { user: name, key: { ...key, expiresMs }, label, ...(policy && { policy }) }
   return [...(isSame ? [] : [{ revokeKey: { id, keepChildren: true } }]), { addKey }, ...status]

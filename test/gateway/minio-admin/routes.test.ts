@@ -4,6 +4,8 @@ import { GetObjectCommand } from '@aws-sdk/client-s3'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
 import { expect } from 'chai'
 import { createKeyDerivation } from '../../../src/drivers/digests/key-derivation.ts'
+import type { CallerCluster } from '../../../src/gateway/minio-admin/cluster.ts'
+import { cannedPolicies, storedDocument } from '../../../src/gateway/minio-admin/documents.ts'
 import type { Credentials } from '../../../src/model/access/security.ts'
 import { until } from '../../support/processes.ts'
 import { useGateway } from '../../support/s3/gateway.ts'
@@ -105,6 +107,14 @@ describe("MinIO's admin API", () => {
         if ((await kit.store.access.policies.check('tested', `holdfast:${name}`, '*')).allowed) allowed.push(name)
       expect(allowed.join(' '), JSON.stringify(statements)).to.equal(expected)
     }
+  })
+
+  it('needs cluster version 7 only for a policy with admin actions', async () => {
+    const older = { call: () => Promise.resolve({ clusterVersion: 6 }) } as unknown as CallerCluster
+    const stored = (name: string): Promise<string> =>
+      storedDocument(older, cannedPolicies.get(name)!, 4096).catch(String)
+    expect(await stored('readwrite')).to.include('2012-10-17-minio')
+    expect(await stored('consoleAdmin')).to.include('run "holdfast upgrade"')
   })
 
   it("sets a bucket's size limit, and keeps its limit on objects", async () => {

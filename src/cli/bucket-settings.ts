@@ -48,9 +48,9 @@ function describeFeed({ maxAgeMs, maxChanges }: FeedConfig): string {
   return `on, keeps at most ${plural(maxChanges, 'change')} for ${age}`
 }
 
-function describeNotification({ id, arn, events, prefix, suffix }: NotificationRule): string {
+function describeNotification({ id, arn, events, minioEvents = [], prefix, suffix }: NotificationRule): string {
   const scope = [prefix && `prefix ${prefix}`, suffix && `suffix ${suffix}`].filter(Boolean).join(', ') || 'all objects'
-  return `${id}: ${scope}: ${events.join(', ')} to ${arn}`
+  return `${id}: ${scope}: ${[...events, ...minioEvents].join(', ')} to ${arn}`
 }
 
 /** Pairs of a name and a text. The texts hold users' input. */

@@ -1,7 +1,7 @@
 /** Reads the change feed of a bucket. It needs cluster version 3. */
 
 import { asStoreError, StoreError } from '../model/errors.ts'
-import { type ChangeCause, type ChangeKind, feedLimits } from '../model/replication/changes.ts'
+import { type ChangeCause, type ChangeKind, feedLimits, updateDetails } from '../model/replication/changes.ts'
 import type { holdfast } from '../wire/messages.ts'
 import type { Change, ChangeFeed, ChangePage, ChangesOptions } from './api/replication/change-types.ts'
 import { abortReason, sleep } from './call/scope.ts'
@@ -96,6 +96,11 @@ function changeOf(bucket: string, entry: holdfast.v1.ChangeEntry): Change {
   const { key, version, sequence, previous, size, s3Etag, timeMs, cursor } = entry
   const [kind, cause] = [entry.kind as ChangeKind, entry.cause as ChangeCause]
   const versionId = entry.versionId || undefined
-  const extra = { ...withStamps(entry.stamps), ...(entry.sourceIp && { sourceIp: entry.sourceIp }) }
+  const detail = updateDetails.find((one) => one === entry.detail)
+  const extra = {
+    ...withStamps(entry.stamps),
+    ...(entry.sourceIp && { sourceIp: entry.sourceIp }),
+    ...(detail && { detail }),
+  }
   return { bucket, key, kind, cause, versionId, version, sequence, previous, size, s3Etag, timeMs, cursor, ...extra }
 }

@@ -157,12 +157,23 @@ describe('console: undo and webhooks', () => {
     expect((await kit.store.admin.jobs.list()).jobs).to.deep.equal([])
   })
 
+  it("adds a webhook in MinIO's format, and does not show its token", async () => {
+    const url = `http://127.0.0.1:${await freePort()}`
+    await post('webhook/add', { name: 'app', url, events: 'all', format: 'minio', token: 'the-token' })
+    const listed = JSON.stringify(await get('webhooks'))
+    expect(listed).to.include('"format":"minio"').and.not.include('the-token')
+    expect(await kit.store.admin.jobs.secret({ kind: 'webhook', name: 'app' })).to.include('the-token')
+    await post('webhook/remove', { name: 'app' })
+  })
+
   it('stores no webhook after bad input, and takes no path for a CA', async () => {
     const good = { name: 'hook', url: `https://127.0.0.1:${await freePort()}/`, events: 'all' }
     for (const [bad, message] of [
       [{ name: '<b>' }, 'webhook name'],
       [{ url: 'receiver' }, 'URL of the webhook'],
       [{ events: 'some' }, 'is unknown'],
+      [{ format: 'other' }, 'is unknown'],
+      [{ token: 'a' }, 'only the format minio'],
       [{ ca: `${kit.cluster.directory}/ca.crt` }, 'not a certificate'],
       [{ bucket: 'missing' }, 'missing'],
     ] as const) {

@@ -19,6 +19,9 @@ export interface EventRecord {
 
 export interface Message {
   readonly Records: readonly EventRecord[]
+  /** These two in MinIO's format. */
+  readonly EventName?: string
+  readonly Key?: string
   readonly Bucket?: string
   readonly Reason?: string
 }
@@ -49,7 +52,7 @@ export async function startReceiver(tls?: { readonly cert: string; readonly key:
       const { answer, requests, accepted } = receiver
       requests.push({ path: request.url ?? '', headers: request.headers, body })
       if (typeof answer !== 'number') return answer(response)
-      if (answer < 300) accepted.push(JSON.parse(body) as Message)
+      if (answer < 300 && body !== '') accepted.push(JSON.parse(body) as Message)
       response.writeHead(answer).end()
     }
     text(request).then(handle, () => response.destroy())

@@ -1,11 +1,11 @@
 /** `webhook`: the addresses that receive S3 event notifications. A generated signing secret is printed once. */
 
 import { randomBytes, X509Certificate } from 'node:crypto'
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { webhookSecretVariable } from '../../config/environment.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketName, quote } from '../../model/names.ts'
-import { type EventType, eventTypes } from '../../model/replication/webhooks.ts'
+import { type EventType, eventTypes, type WebhookFormat, webhookFormats } from '../../model/replication/webhooks.ts'
 import type { NewWebhook, WebhookEntry } from '../../replication/webhook/manage.ts'
 import { collect } from '../access/users.ts'
 import { type CommonOptions, environmentOf, runWithStore, type Surroundings, withCommon } from '../context.ts'
@@ -17,6 +17,8 @@ interface AddFlags extends CommonOptions {
   readonly url: string
   readonly urlCa?: string
   readonly secretFile?: string
+  readonly format?: WebhookFormat
+  readonly tokenFile?: string
   readonly bucket?: string
   readonly prefix?: string
   readonly suffix?: string
@@ -74,9 +76,11 @@ function add(surroundings: Surroundings, name: string, flags: AddFlags): Promise
   const ca = flags.urlCa === undefined ? undefined : readCa(flags.urlCa)
   const given = givenSecret(flags, surroundings)
   const signingSecret = given ?? newSigningSecret()
+  const { url, format, tokenFile } = flags
+  const token = tokenFile === undefined ? undefined : readFlagFile('--token-file', tokenFile).trim()
   return runWithStore(surroundings, flags, async (run) => {
     const { addWebhook } = await manage()
-    const added = await addWebhook(run.store, { name, url: flags.url, ca, signingSecret, subscription }, run.limits)
+    const added = await addWebhook(run.store, { name, url, ca, signingSecret, format, token, subscription }, run.limits)
     const rows = [
       ['webhook', name],
       ['target', added.target],
@@ -90,12 +94,13 @@ function add(surroundings: Surroundings, name: string, flags: AddFlags): Promise
   })
 }
 
-function remarksOf({ name, state, error, lastGap }: WebhookEntry): string[] {
+function remarksOf({ name, format, state, error, lastGap }: WebhookEntry): string[] {
   const gap =
     lastGap &&
     `events of bucket ${lastGap.bucket} after ${showTime(lastGap.fromMs)} UTC may be missing (${lastGap.reason})`
   const waiting = state === 'waiting' ? 'no replicator has taken it yet: check that "holdfast replicator" runs' : ''
-  return [waiting, error, gap].flatMap((remark) => (remark ? showName(`${name}: ${remark}`) : []))
+  const unreported = format === 'minio' ? "it gets MinIO's format, and reads are not reported" : ''
+  return [waiting, error, gap, unreported].flatMap((remark) => (remark ? showName(`${name}: ${remark}`) : []))
 }
 
 function showWebhooks(webhooks: readonly WebhookEntry[]): string {
@@ -119,6 +124,12 @@ export function addWebhookCommands(program: Command, surroundings: Surroundings)
     .requiredOption('--url <url>', 'http or https address that receives the events')
     .option('--url-ca <file>', "CA of the receiver's certificate (default: the system's CAs)")
     .option('--secret-file <file>', `signing secret (default: ${webhookSecretVariable}, or a generated one)`)
+    .addOption(
+      new Option('--format <format>', 'send events as Amazon S3 or as MinIO does (default: s3)').choices(
+        webhookFormats,
+      ),
+    )
+    .option('--token-file <file>', 'with --format minio: the token for the header Authorization')
     .option('--bucket <bucket>', 'subscribe this bucket')
     .option('--prefix <text>', 'only keys that start with this')
     .option('--suffix <text>', 'only keys that end with this')
@@ -128,6 +139,7 @@ export function addWebhookCommands(program: Command, surroundings: Surroundings)
       examples(
         'holdfast webhook add thumbnails --url https://app.example/events --bucket photos --suffix .jpg',
         'holdfast webhook add audit --url https://audit.example/s3 --secret-file audit.secret',
+        'holdfast webhook add app --url https://app.example/minio --format minio --token-file app.token',
       ),
     )
     .action((name: string, flags: AddFlags) => add(surroundings, name, flags))

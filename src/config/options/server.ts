@@ -139,6 +139,8 @@ export const minioUserVariable = 'MINIO_ROOT_USER'
 export const minioPasswordVariable = 'MINIO_ROOT_PASSWORD'
 export const minioEncryptionVariable = 'MINIO_KMS_AUTO_ENCRYPTION'
 export const minioRootAccessVariable = 'MINIO_API_ROOT_ACCESS'
+/** Its group is the target's id with a leading underscore, if there is one. */
+export const minioWebhookVariable: RegExp = /^MINIO_NOTIFY_WEBHOOK_(?:ENABLE|ENDPOINT|AUTH_TOKEN)(_.+)?$/
 export const tokenVariable = 'HOLDFAST_TOKEN'
 export const bucketsVariable = 'HOLDFAST_BUCKETS'
 /** Variables of `holdfast server` that are not options. */

@@ -1,7 +1,7 @@
 /** The webhooks of a bucket. An answer has only the origin of a URL, because its path often holds a token. */
 
 import { certificatesIn, newSigningSecret } from '../../cli/replication/webhook.ts'
-import { eventTypes } from '../../model/replication/webhooks.ts'
+import { eventTypes, webhookFormats } from '../../model/replication/webhooks.ts'
 import { addWebhook, listWebhooks, unsubscribe } from '../../replication/webhook/manage.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import type { Input } from '../routes/input.ts'
@@ -25,7 +25,9 @@ export async function addBucketWebhook(store: Store, input: Input, limits: CallL
   const ca = caText === '' ? undefined : certificatesIn(caText, 'the CA')
   const signingSecret = newSigningSecret()
   const [name, url] = [input.text('name').trim(), input.text('url').trim()]
-  await addWebhook(store, { name, url, ca, signingSecret, subscription }, limits)
+  const format = input.optional('format') === '' ? undefined : input.oneOf('format', webhookFormats)
+  const token = input.optional('token').trim() || undefined
+  await addWebhook(store, { name, url, ca, signingSecret, format, token, subscription }, limits)
   return { signingSecret }
 }
 

@@ -42,7 +42,7 @@ const hidden = [
   ...serverOptions.map(({ name }) => environmentName(name)),
   ...serverVariables,
   masterKeyVariable,
-  ...Object.keys(process.env).filter((name) => name.startsWith('AWS_')),
+  ...Object.keys(process.env).filter((name) => /^(AWS|MINIO_NOTIFY)_/.test(name)),
 ]
 
 async function freeFirstPort(): Promise<number> {

@@ -6,7 +6,7 @@ import type { Environment } from '../../config/environment.ts'
 import { recentLines, textOf } from './directory.ts'
 
 const commandMs = 5000
-const secretName = /SECRET|PASSWORD|TOKEN|MASTER_KEY|HEADERS/
+const secretName = /SECRET|PASSWORD|TOKEN|MASTER_KEY|HEADERS|WEBHOOK_ENDPOINT/
 
 /** The output, or why there is none. */
 function outputOf(program: string, args: readonly string[]): Promise<string[]> {
@@ -65,7 +65,9 @@ export function variablesOf(environment: Environment, serverPid: number): { show
   const [shown, secrets] = [new Set<string>(), [] as string[]]
   for (const assignment of assignments) {
     const [, name = '', , value = ''] =
-      /^((?:HOLDFAST|OTEL|NODE|UV)_\w+|(?:HTTPS?|NO)_PROXY|(?:https?|no)_proxy)=(["']?)(.*)\2$/s.exec(assignment) ?? []
+      /^((?:HOLDFAST|OTEL|NODE|UV|MINIO_NOTIFY)_\w+|(?:HTTPS?|NO)_PROXY|(?:https?|no)_proxy)=(["']?)(.*)\2$/s.exec(
+        assignment,
+      ) ?? []
     if (name === '') continue
     if (secretName.test(name) && !name.endsWith('_FILE')) secrets.push(value)
     const isPlain = !secretName.test(name) && /^([\d.]{1,12}[a-z%/]{0,5}|on|off|true|false)$/i.test(value)

@@ -42,7 +42,7 @@ import { clusterFileOf } from './cluster-entry.ts'
 import { memberBackups } from './member-backups.ts'
 import { checkNotOutdated, type MetaMember } from './meta-member.ts'
 import { withOwnClient } from './own-client.ts'
-import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
+import { createBuckets, createWebhooks, openAsAdmin, type Presets } from './presets.ts'
 import { composeReleases } from './releases/compose.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 import { updateMinioKey } from './setup/minio-key.ts'
@@ -178,6 +178,8 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
     updateRootKey: (signal) => updateMinioKey(start, signal),
     createBuckets: (signal) => createBuckets(start.presets, open, state, say, signal),
     applyFile: async (signal) => {
+      // The file may subscribe buckets to them.
+      await createWebhooks(start.presets, open, say, signal)
       if (startFile) await applyStartFile(startFile, open, start, signal)
     },
     finishFile: async (signal) => {

@@ -1,4 +1,4 @@
-/** The first key and the buckets that a container gets from its environment. No error repeats a secret. */
+/** The first key, the buckets and the webhooks that a container gets from its environment. No error repeats a secret. */
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,6 +23,7 @@ import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import { openStore } from '../open-store.ts'
 import { forbidsRootKey, wantsEncryption } from './setup/minio-variables.ts'
+import { applyWebhook, readWebhooks, type WebhookPreset } from './setup/minio-webhooks.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 
 const retryMs = 500
@@ -37,6 +38,7 @@ export interface Presets {
   /** New buckets get default encryption. */
   readonly encrypts?: true
   readonly buckets: readonly string[]
+  readonly webhooks?: readonly WebhookPreset[]
   readonly warnings: readonly string[]
 }
 
@@ -110,8 +112,10 @@ export function readPresets(environment: Environment, isInit = true): Presets {
     const variable = ownKey ? rootSecretKeyVariable : minioPasswordVariable
     warnings.push(`${variable} is short and can be guessed: use at least ${secretLengthMin} random characters`)
   }
+  const webhooks = readWebhooks(environment, warnings)
   return {
     rootKey,
+    ...(webhooks.length > 0 && { webhooks }),
     ...(rootKey !== ownKey && { isMinioKey: true }),
     ...(forbidsMinioKey && { forbidsMinioKey }),
     ...(wantsEncryption(environment) && { encrypts: true }),
@@ -193,6 +197,27 @@ export async function createBuckets(
     if (wanted.length > 0) await createAndClose(await open(), wanted, state, signal)
   }
   await untilAnswered(bucketsVariable, create, say, signal)
+}
+
+/** Adds or updates the preset webhooks. Never rejects. */
+export async function createWebhooks(
+  { webhooks = [] }: Presets,
+  open: () => Promise<Store>,
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const webhook of webhooks) {
+    const apply = async (): Promise<void> => {
+      const store = await open()
+      try {
+        const news = await applyWebhook(store, webhook, signal)
+        if (news !== undefined) say(news)
+      } finally {
+        await store.close()
+      }
+    }
+    await untilAnswered(`warning: ${webhook.variable}`, apply, say, signal)
+  }
 }
 
 /** The warnings for a machine whose data directory has its keys. */

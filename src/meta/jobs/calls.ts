@@ -23,6 +23,7 @@ import {
   checkedJobName,
   checkedNoteKind,
   checkedSave,
+  checkedTarget,
   checkedText,
   jobWaitMsMax,
   optionalText,
@@ -158,6 +159,7 @@ function toChange(deps: JobDeps, request: holdfast.v1.ChangeJobRequest): JobComm
     paused: present(request.paused),
     secret: present(optionalText(request.secret, 'the secret')).map((secret) => protect(deps, name, secret)),
     clear: present(request.clearNotes).map(checkedNoteKind),
+    ...(typeof request.target === 'string' && { target: checkedTarget(request.target) }),
   }
 }
 

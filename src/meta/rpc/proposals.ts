@@ -18,6 +18,7 @@ import {
 import { lockGrantVersion } from '../../model/access/rules.ts'
 import { directoryVersion } from '../../model/archive/place.ts'
 import { archiveVersion, isArchiveKind, migrationVersion } from '../../model/replication/jobs.ts'
+import { formatOf, minioWebhooksVersion } from '../../model/replication/webhooks.ts'
 
 export interface ProposalRules {
   /** The active cluster version. Undefined before the cluster is bootstrapped. */
@@ -42,6 +43,7 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
   if ('of' in command && command.of === 'migration') requireVersion(migrationVersion, rules.version)
   if ('of' in command && isArchiveKind(command.of)) requireVersion(archiveVersion, rules.version)
   if ('of' in command && command.of === 'archive-test') requireVersion(directoryVersion, rules.version)
+  if (usesMinioWebhooks(command)) requireVersion(minioWebhooksVersion, rules.version)
   if (grantsLock(command)) requireVersion(lockGrantVersion, rules.version)
   if (command.kind === 'commit' && (rules.version ?? s3Version) < s3Version) {
     for (const { key } of command.operations) checkStrictKey(key)
@@ -72,6 +74,12 @@ export function requireVersion(needed: number, version: number | undefined): voi
 export function withStorableChecksum<T extends Digests>(digests: T, version = 0): T {
   if (version >= extendedChecksumsVersion || !isExtendedAlgorithm(digests.checksum?.algorithm ?? '')) return digests
   return { ...digests, checksum: undefined }
+}
+
+function usesMinioWebhooks(command: Command): boolean {
+  if (command.kind === 'createJob') return command.of === 'webhook' && formatOf(command.spec) === 'minio'
+  if (command.kind !== 'changeJob') return false
+  return command.target !== undefined || (command.of === 'webhook' && command.spec.map(formatOf).includes('minio'))
 }
 
 function grantsLock(command: Command): boolean {

@@ -8,7 +8,15 @@ import { accessLimits, checkAccessName, checkPolicySize } from '../access/rules.
 import { StoreError } from '../errors.ts'
 import { keyBytesMax, quote } from '../names.ts'
 import { feedLimits } from '../replication/changes.ts'
-import { arnPattern, eventTypes, type NotificationRule, ruleElements, webhookLimits } from '../replication/webhooks.ts'
+import {
+  arnPattern,
+  eventTypes,
+  minioEventPattern,
+  type NotificationRule,
+  ruleElements,
+  webhookLimits,
+  webhookNamePattern,
+} from '../replication/webhooks.ts'
 import { aclGroups, aclPermissions, type Owner, retentionModes } from './attributes.ts'
 import {
   type BucketChange,
@@ -183,11 +191,11 @@ const defaultRetention: Check = (value, place) => {
   if (entriesOf(value, place).length !== 2) invalid(place, 'give either days or years')
 }
 
-const notificationRule = object(
+const notificationFields = object(
   {
     id: text(1, 255),
     arn: matching(arnPattern, 'an ARN such as arn:holdfast:sqs:::WEBHOOK'),
-    events: list(oneOf(eventTypes), 1, 100),
+    events: list(oneOf(eventTypes), 0, 100),
   },
   {
     prefix: text(0, keyBytesMax),
@@ -195,8 +203,17 @@ const notificationRule = object(
     encodedPrefix: text(0, 3 * keyBytesMax),
     encodedSuffix: text(0, 3 * keyBytesMax),
     element: oneOf(ruleElements),
+    webhook: matching(webhookNamePattern, 'the name of a webhook'),
+    minioEvents: list(matching(minioEventPattern, 'an event type of MinIO'), 1, 100),
   },
 )
+
+const notificationRule: Check = (value, place) => {
+  notificationFields(value, place)
+  const { events, minioEvents = [] } = value as NotificationRule
+  if (events.length === 0 && !minioEvents.some((type) => type.startsWith('s3:ObjectCreated:')))
+    invalid(`${place}.events`, 'give a type that is reported, such as s3:ObjectCreated:*. Reads are not reported')
+}
 
 const notifications: Check = (value, place) => {
   list(notificationRule, 1, webhookLimits.rulesMax)(value, place)

@@ -30,11 +30,18 @@ export type ChangeKind = (typeof changeKinds)[number]
 export const changeCauses = ['client', 'copy', 'multipart', 'lifecycle', 'replication'] as const
 export type ChangeCause = (typeof changeCauses)[number]
 
+/** What a client's `update` did, if it set more than the ACL. Stored by position, so names may only be appended. */
+export const updateDetails = ['put-tags', 'delete-tags', 'retention', 'legal-hold'] as const
+export type UpdateDetail = (typeof updateDetails)[number]
+export const updateDetailsVersion = 7
+
 export interface Change {
   readonly bucket: string
   readonly key: string
   readonly kind: ChangeKind
   readonly cause: ChangeCause
+  /** For `update`, from cluster version 7. If one call did several of these, the first in `updateDetails`. */
+  readonly detail?: UpdateDetail
   /** Undefined in a bucket that never had versioning. */
   readonly versionId?: string | undefined
   /** The Raft index of the change. The changes of an atomic commit share it. */

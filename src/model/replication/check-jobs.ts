@@ -93,6 +93,10 @@ export function checkedJobName(given: Unchecked<JobName>): JobName {
   return { kind, name }
 }
 
+export function checkedTarget(given: unknown): string {
+  return checkedLine(given, 'the target', targetBytesMax)
+}
+
 export function checkedHolder(given: unknown): string {
   const holder = checkedLine(given, 'the holder', nameBytesMax)
   if (holder === '') invalid('the holder is empty: give a name that no other replicator uses')
@@ -141,7 +145,7 @@ export function checkedDefinition(job: Unchecked<JobDefinition>): JobDefinition 
   return {
     ...name,
     bucket,
-    target: checkedLine(job?.target, 'the target', targetBytesMax),
+    target: checkedTarget(job?.target),
     spec: checkedText(job?.spec, 'the spec'),
     state: checkedText(job?.state, 'the state'),
     flows: checkedList(job?.flows, 'the flows', flowsMax, checkedFlow),

@@ -80,7 +80,7 @@ export interface Job extends JobName {
   readonly paused: boolean
   /** Present if a restore has paused it. */
   readonly isSuspended?: true
-  /** Rises with each change of `spec`, `paused` or the secret. */
+  /** Rises with each change of `spec`, `target`, `paused` or the secret. */
   readonly revision: number
   /** The replicator's own state, as JSON. The cluster does not interpret it. */
   readonly state: string

@@ -9,6 +9,17 @@ export const webhookLimits = {
   rulesMax: 100,
 } as const
 
+/** The body and headers of Amazon S3, or those of MinIO. */
+export const webhookFormats = ['s3', 'minio'] as const
+export type WebhookFormat = (typeof webhookFormats)[number]
+
+/** Of the format `minio`, and of a rule's `webhook` and `minioEvents`. */
+export const minioWebhooksVersion = 7
+
+/** The further event types of MinIO. Of these, only those under `s3:ObjectCreated:` can occur. */
+export const minioEventPattern: RegExp =
+  /^s3:((Bucket(Created|Removed)|Object(Accessed|Restore|Transition)|Replication|Scanner|LifecycleDelMarkerExpiration):[\w*]{1,64}|ObjectCreated:(DeleteTagging|Put(Tagging|Retention|LegalHold))|ObjectRemoved:(NoOP|DeleteAllVersions))$/
+
 export const eventTypes = [
   's3:ObjectCreated:*',
   's3:ObjectCreated:Put',
@@ -32,7 +43,11 @@ export interface NotificationRule {
   readonly id: string
   /** Any ARN whose last part is the name of a webhook, such as `arn:holdfast:sqs:::orders`. */
   readonly arn: string
+  /** Names the webhook instead of the ARN's last part. A gateway sets it for `arn:minio:sqs::ID:webhook`. */
+  readonly webhook?: string
   readonly events: readonly EventType[]
+  /** Types of `minioEventPattern`, for a webhook in the format `minio`. */
+  readonly minioEvents?: readonly string[]
   /** Both filters are plain text. */
   readonly prefix?: string
   readonly suffix?: string
@@ -45,15 +60,17 @@ export interface NotificationRule {
 
 export const arnPattern: RegExp = /^(?=.{1,256}$)arn:(?:[\w.-]*:){4,5}[\w.-]+$/
 
+export const webhookNamePattern: RegExp = /^[\w.-]{1,64}$/
+
 export function arnOf(webhook: string): string {
   return `arn:holdfast:sqs:::${webhook}`
 }
 
-export function webhookOf({ arn }: NotificationRule): string {
-  return arn.slice(arn.lastIndexOf(':') + 1)
+export function webhookOf({ arn, webhook }: NotificationRule): string {
+  return webhook ?? arn.slice(arn.lastIndexOf(':') + 1)
 }
 
-/** The `eventName` of a change. Undefined for an update: the feed does not say whether it changed tags, the ACL or the lock. */
+/** The `eventName` of a change. Undefined for an update, which only the format `minio` reports. */
 export function eventNameOf({ kind, cause }: Pick<Change, 'kind' | 'cause'>): string | undefined {
   if (kind === 'update') return undefined
   if (kind === 'put') {
@@ -66,9 +83,10 @@ export function eventNameOf({ kind, cause }: Pick<Change, 'kind' | 'cause'>): st
 export function selects(rule: NotificationRule, eventName: string, key: string): boolean {
   const type = `s3:${eventName}`
   // The feed shows an upload by form as a put.
-  const covers = (wanted: EventType): boolean =>
+  const covers = (wanted: string): boolean =>
     wanted.endsWith('*') ? type.startsWith(wanted.slice(0, -1)) : wanted.replace(':Post', ':Put') === type
-  return key.startsWith(rule.prefix ?? '') && key.endsWith(rule.suffix ?? '') && rule.events.some(covers)
+  const { prefix = '', suffix = '', events, minioEvents = [] } = rule
+  return key.startsWith(prefix) && key.endsWith(suffix) && (events.some(covers) || minioEvents.some(covers))
 }
 
 /** A bucket that has a rule for a webhook. */
@@ -82,8 +100,12 @@ export interface Subscription {
 }
 
 /** The `spec` of a webhook's job. Unlike other specs, the cluster writes it, in the entry that changes a bucket's rules. */
-export function formatSubscriptions(subscriptions: readonly Subscription[]): string {
-  return JSON.stringify({ subscriptions })
+export function formatSubscriptions(subscriptions: readonly Subscription[], format: WebhookFormat = 's3'): string {
+  return JSON.stringify({ subscriptions, ...(format !== 's3' && { format }) })
+}
+
+export function formatOf(spec: string): WebhookFormat {
+  return memberOf(spec, 'format') === 'minio' ? 'minio' : 's3'
 }
 
 /** An administrator can store any text as a spec or state, and neither `apply` nor the leader may fail on it. */

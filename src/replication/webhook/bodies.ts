@@ -1,12 +1,13 @@
 /** The bodies that a webhook receives. Events have the structure of Amazon S3's, version 2.1. */
 
+import { sequencerOf } from '../../core/s3/objects/event-records.ts'
 import type { Change } from '../../model/replication/changes.ts'
 import { eventNameOf, type Gap, type NotificationRule, selects } from '../../model/replication/webhooks.ts'
 
 /** What a bucket's settings say for one webhook. */
 export interface Audience {
   readonly rules: readonly NotificationRule[]
-  readonly region: string
+  readonly region: string | undefined
   readonly owner: string
 }
 
@@ -19,7 +20,7 @@ function encodeKey(key: string): string {
 }
 
 /** Undefined if no rule selects the change. Of several rules, the first names the event. */
-export function eventBody(change: Change, { rules, region, owner }: Audience): string | undefined {
+export function eventBody(change: Change, { rules, region = 'us-east-1', owner }: Audience): string | undefined {
   const { bucket, key, kind, size, s3Etag, versionId } = change
   const eventName = eventNameOf(change)
   const rule = eventName === undefined ? undefined : rules.find((one) => selects(one, eventName, key))
@@ -28,7 +29,7 @@ export function eventBody(change: Change, { rules, region, owner }: Audience): s
     key: encodeKey(key),
     ...(kind === 'put' && { size, eTag: s3Etag }),
     versionId,
-    sequencer: change.version.toString(16).toUpperCase().padStart(16, '0'),
+    sequencer: sequencerOf(change),
   }
   const record = {
     eventVersion: '2.1',

@@ -2,25 +2,34 @@
  * Delivers the events of one bucket to one webhook, a page of the feed at a time.
  *
  * Invariants: an event is sent only when the earlier events of its key are accepted. `position` never passes an event that
- * is not accepted, nor a gap that the receiver was not told of.
+ * is not accepted, nor a gap that a receiver in the format `s3` was not told of.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Change, ChangePage } from '../../model/replication/changes.ts'
-import { type BucketPosition, type Gap, type Subscription, webhookOf } from '../../model/replication/webhooks.ts'
+import {
+  type BucketPosition,
+  type Gap,
+  type Subscription,
+  type WebhookFormat,
+  webhookOf,
+} from '../../model/replication/webhooks.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { type Audience, eventBody, gapBody } from './bodies.ts'
+import { minioBody } from './minio-bodies.ts'
 import type { Sender } from './sender.ts'
 
 const pageChanges = 256
 const waitMs = 25_000
 /** Keys whose events are sent at the same time. */
 const lanes = 8
+const lookupsAtOnce = 32
 
 export interface FollowerParts {
-  readonly store: Pick<Store, 'changes' | 'buckets'>
+  readonly store: Pick<Store, 'changes' | 'buckets' | 'head'>
   readonly sender: Pick<Sender, 'deliver'>
   readonly webhook: string
+  readonly format: WebhookFormat
   readonly signal: AbortSignal
   /** Called before the receiver is told. */
   readonly onGap: (gap: Gap) => void
@@ -89,7 +98,7 @@ export class BucketFollower {
         throw new StoreError('PERMISSION_DENIED', `the replicator may not read the rules of bucket ${name}: ${advice}`)
       }
       const rules = (config.notifications ?? []).filter((rule) => webhookOf(rule) === webhook)
-      return { rules, region: config.region ?? 'us-east-1', owner: owner?.name ?? '', createdMs }
+      return { rules, region: config.region, owner: owner?.name ?? '', createdMs }
     } catch (error) {
       if (asStoreError(error, 'read the bucket').code === 'NOT_FOUND') return undefined
       throw error
@@ -98,7 +107,7 @@ export class BucketFollower {
 
   /** Resolves to true if a bucket of this name still subscribes. */
   async #reportGap(cause: Gap['reason']): Promise<boolean> {
-    const { sender, signal, onGap } = this.#parts
+    const { sender, format, signal, onGap } = this.#parts
     const { bucket, completeToMs } = this.position
     const audience = await this.#readAudience()
     const isSubscribed = audience !== undefined && audience.rules.length > 0
@@ -107,8 +116,18 @@ export class BucketFollower {
     if (isSameBucket && !isSubscribed) return false
     const gap: Gap = { bucket, reason: isSameBucket ? cause : 'bucket-deleted', fromMs: completeToMs }
     onGap(gap)
-    await sender.deliver(gapBody(gap), signal)
+    // A receiver written for MinIO would fail on a message without a record, which would hold back all later events.
+    if (format === 's3') await sender.deliver(gapBody(gap), signal)
     return isSubscribed
+  }
+
+  async #eventOf(change: Change, audience: Audience): Promise<Event> {
+    const { store, format, signal } = this.#parts
+    if (change.version <= this.#subscription.index) return { change, body: undefined }
+    return {
+      change,
+      body: format === 's3' ? eventBody(change, audience) : await minioBody(store, change, audience, signal),
+    }
   }
 
   async #deliver(page: ChangePage): Promise<void> {
@@ -118,12 +137,11 @@ export class BucketFollower {
     const audience = this.#audience
     // The bucket was deleted before its rules were ever read. The next read reports the gap, from the old position.
     if (page.changes.length > 0 && audience === undefined) return
-    const events = page.changes.map(
-      (change): Event => ({
-        change,
-        body: audience && change.version > this.#subscription.index ? eventBody(change, audience) : undefined,
-      }),
-    )
+    const events: Event[] = []
+    for (let at = 0; audience !== undefined && at < page.changes.length; at += lookupsAtOnce) {
+      const changes = page.changes.slice(at, at + lookupsAtOnce)
+      events.push(...(await Promise.all(changes.map((change) => this.#eventOf(change, audience)))))
+    }
     let passed = 0
     const advance = (): void => {
       while (passed < events.length && events[passed]?.body === undefined) passed++

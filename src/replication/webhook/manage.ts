@@ -5,19 +5,23 @@ import { quote } from '../../model/names.ts'
 import type { JobLag } from '../../model/replication/jobs.ts'
 import {
   arnOf,
+  formatOf,
   formatSubscriptions,
   type Gap,
   type NotificationRule,
   openSubscriptions,
   parseWebhookState,
+  type WebhookFormat,
+  webhookNamePattern,
   webhookOf,
 } from '../../model/replication/webhooks.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import { webhookFlow } from './runner.ts'
-import type { WebhookSecret } from './secret.ts'
+import { formatSecret, parseSecret, type WebhookSecret } from './secret.ts'
 
 const kind = 'webhook'
 const urlLengthMax = 4096
+const tokenLengthMax = 8192
 
 export interface NewWebhook extends WebhookSecret {
   readonly name: string
@@ -30,6 +34,7 @@ export interface NewWebhook extends WebhookSecret {
 export interface WebhookEntry
   extends Pick<JobLag, 'name' | 'target' | 'state' | 'lagSeconds' | 'lagObjects' | 'error'> {
   readonly arn: string
+  readonly format: WebhookFormat
   readonly buckets: readonly string[]
   readonly lastGap?: Gap | undefined
 }
@@ -50,6 +55,30 @@ function targetOf({ url, ca }: WebhookSecret): string {
     throw invalid('write a "%" in the user name or password as %25')
   }
   return origin
+}
+
+function checkToken({ url, format, token }: WebhookSecret): void {
+  if (token === undefined) return
+  const invalid = (advice: string): StoreError =>
+    new StoreError('INVALID_ARGUMENT', `the token of the webhook is not valid: ${advice}`)
+  if (format !== 'minio') throw invalid('only the format minio sends one')
+  if (token.length > tokenLengthMax || !/^[!-~][ -~]*$/.test(token))
+    throw invalid(`use one line of 1 to ${tokenLengthMax} ASCII characters`)
+  const { username, password } = new URL(url)
+  if (username + password !== '') throw invalid('the URL has a user or a password, so remove those or the token')
+}
+
+/** Returns the target. Throws INVALID_ARGUMENT. */
+function checkWebhook(name: string, secret: WebhookSecret): string {
+  if (!webhookNamePattern.test(name)) {
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      `webhook name ${quote(name)} is not valid: use 1 to 64 letters, digits and "._-"`,
+    )
+  }
+  const target = targetOf(secret)
+  checkToken(secret)
+  return target
 }
 
 /** Replaces the rules that the bucket has for one webhook. */
@@ -75,14 +104,8 @@ export async function addWebhook(
   { name, subscription, ...secret }: NewWebhook,
   limits: CallLimits,
 ): Promise<Pick<WebhookEntry, 'name' | 'arn' | 'target'>> {
-  if (!/^[\w.-]{1,64}$/.test(name)) {
-    throw new StoreError(
-      'INVALID_ARGUMENT',
-      `webhook name ${quote(name)} is not valid: use 1 to 64 letters, digits and "._-"`,
-    )
-  }
-  const [arn, target] = [arnOf(name), targetOf(secret)]
-  const stored = { spec: formatSubscriptions([]), state: '', secret: JSON.stringify(secret) }
+  const [arn, target] = [arnOf(name), checkWebhook(name, secret)]
+  const stored = { spec: formatSubscriptions([], secret.format), state: '', secret: formatSecret(secret) }
   await store.admin.jobs.create({ kind, name, bucket: '', target, flows: [webhookFlow(0, '')], ...stored }, limits)
   if (subscription === undefined) return { name, arn, target }
   const { bucket, ...filter } = subscription
@@ -92,6 +115,42 @@ export async function addWebhook(
     throw error
   })
   return { name, arn, target }
+}
+
+/**
+ * Adds a webhook in MinIO's format, or gives it this URL and token. It then keeps its buckets, its waiting events and its
+ * signing secret. Several machines may do this at once.
+ */
+export async function ensureMinioWebhook(
+  store: Store,
+  { name, ...given }: Pick<NewWebhook, 'name' | 'url' | 'token' | 'signingSecret'>,
+  limits: CallLimits,
+): Promise<'added' | 'updated' | 'unchanged'> {
+  const { jobs } = store.admin
+  const wanted = { ...given, format: 'minio' } as const
+  const target = checkWebhook(name, wanted)
+  if (!(await jobs.list(limits)).jobs.some((job) => job.kind === kind && job.name === name)) {
+    try {
+      await addWebhook(store, { name, ...wanted }, limits)
+      return 'added'
+    } catch (error) {
+      if (asStoreError(error, 'add the webhook').code !== 'ALREADY_EXISTS') throw error
+    }
+  }
+  if (formatOf((await jobs.get({ kind, name }, limits)).spec) !== 'minio') {
+    const advice = `to replace it, run "holdfast webhook rm ${name}" and restart the server`
+    throw new StoreError('ALREADY_EXISTS', `webhook ${name} has the format s3, and stays as it is: ${advice}`)
+  }
+  const before = await jobs.secret({ kind, name }, limits).then(parseSecret, (error: unknown) => {
+    // The master key was replaced, so the webhook needs a new secret.
+    if (asStoreError(error, 'read the secret').details.reason === 'no-master-key') return undefined
+    throw error
+  })
+  if (before?.url === wanted.url && before.token === wanted.token) return 'unchanged'
+  const ca = target.startsWith('https:') ? before?.ca : undefined
+  const secret = formatSecret({ ...wanted, ca, signingSecret: (before ?? wanted).signingSecret })
+  await jobs.change({ kind, name }, { target, secret }, limits)
+  return 'updated'
 }
 
 /** The rules go first, so that no bucket keeps one that has no effect. Resolves to the buckets that had subscribed. */
@@ -126,6 +185,17 @@ export async function listWebhooks({ admin }: Store, limits: CallLimits): Promis
     if (of !== kind || job === undefined) return []
     const buckets = openSubscriptions(job.spec, job.state).map(({ bucket }) => bucket)
     const { lastGap } = parseWebhookState(job.state)
-    return { name, arn: arnOf(name), target, buckets, state, lagSeconds, lagObjects, error, lastGap }
+    return {
+      name,
+      arn: arnOf(name),
+      format: formatOf(job.spec),
+      target,
+      buckets,
+      state,
+      lagSeconds,
+      lagObjects,
+      error,
+      lastGap,
+    }
   })
 }

@@ -6,6 +6,7 @@ import {
   parseSubscriptions,
   parseWebhookState,
   positionOf,
+  type WebhookFormat,
   type WebhookState,
 } from '../../model/replication/webhooks.ts'
 import type { OpenPoster } from '../../ports/http/poster.ts'
@@ -31,7 +32,7 @@ class WebhookRun {
   #lastGap: Gap | undefined
   #saved = ''
 
-  constructor(run: JobRun, sender: Sender) {
+  constructor(run: JobRun, sender: Sender, format: WebhookFormat) {
     const { store, job, signal, env } = run
     const state = parseWebhookState(job.state)
     const onGap = (gap: Gap): void => {
@@ -39,7 +40,7 @@ class WebhookRun {
       env.metrics.count('holdfast_webhook_gaps_total')
       this.#lastGap = gap
     }
-    const parts = { store, sender, webhook: job.name, signal, onGap }
+    const parts = { store, sender, webhook: job.name, format, signal, onGap }
     this.#run = run
     this.#sender = sender
     this.#lastGap = state.lastGap
@@ -77,10 +78,10 @@ class WebhookRun {
 
 export function webhookRunner(openPoster: OpenPoster, crypto: SenderParts['crypto']): JobRunner {
   return async (run) => {
-    const { signingSecret, ...target } = parseSecret(run.secret)
+    const { signingSecret, token, format = 's3', ...target } = parseSecret(run.secret)
     const poster = openPoster(target)
     try {
-      await new WebhookRun(run, new Sender({ env: run.env, crypto, poster, signingSecret })).run()
+      await new WebhookRun(run, new Sender({ env: run.env, crypto, poster, signingSecret, token }), format).run()
     } finally {
       poster.close()
     }

@@ -18,6 +18,7 @@ export interface SenderParts {
   readonly crypto: Pick<Crypto, 'hmac'>
   readonly poster: HttpPoster
   readonly signingSecret: string
+  readonly token?: string | undefined
 }
 
 export class Sender {
@@ -54,11 +55,13 @@ export class Sender {
 
   /** Resolves to why it failed, if it did. Each attempt is signed anew, so that a receiver can refuse old timestamps. */
   async #attempt(body: string, signal: AbortSignal): Promise<string | undefined> {
-    const { env, crypto, poster, signingSecret } = this.#parts
+    const { env, crypto, poster, signingSecret, token } = this.#parts
     const timestamp = String(Math.floor(env.clock.wallMs() / 1000))
     const headers = {
       'content-type': 'application/json',
       'user-agent': 'holdfast',
+      // As in MinIO, a token with a space brings its own scheme.
+      ...(token !== undefined && { authorization: token.includes(' ') ? token : `Bearer ${token}` }),
       'holdfast-timestamp': timestamp,
       'holdfast-signature': toHex(crypto.hmac(utf8(signingSecret), utf8(`${timestamp}.${body}`))),
     }

@@ -8,14 +8,17 @@ import {
   checkedJobName,
   checkedNoteKind,
   checkedSave,
+  checkedTarget,
   jobWaitMsMax,
   optionalText,
 } from '../../model/replication/check-jobs.ts'
+import { formatOf, minioWebhooksVersion } from '../../model/replication/webhooks.ts'
 import type { Env } from '../../ports/env.ts'
 import { type holdfast, v1 } from '../../wire/messages.ts'
 import type { Job, JobChange, JobLease, JobList, JobName, JobsAdmin } from '../api/replication/job-types.ts'
 import { sleep, within } from '../call/scope.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { ClusterVersion } from '../meta/cluster-version.ts'
 import { isRetryable } from '../meta/session.ts'
 import { jobOf, lagOf, noteOf } from './job-entries.ts'
 
@@ -25,6 +28,13 @@ const retryMs = 100
 /** How often a leader of version 0.2, which has no long poll, is asked whether it was upgraded. */
 const oldLeaderMs = 60_000
 
+/** A leader of release 0.6 would drop a new target, and a webhook's format at its first subscription. */
+async function requireWebhookVersion(meta: MetaCaller, feature: string, signal: AbortSignal): Promise<void> {
+  if (await new ClusterVersion(meta).reaches(minioWebhooksVersion, { signal })) return
+  const advice = 'upgrade all nodes, then run "holdfast upgrade"'
+  throw new StoreError('INCOMPATIBLE_VERSION', `${feature} needs cluster version ${minioWebhooksVersion}: ${advice}`)
+}
+
 export function createJobs(env: Env, meta: MetaCaller): JobsAdmin {
   const { clock } = env
   return {
@@ -32,6 +42,8 @@ export function createJobs(env: Env, meta: MetaCaller): JobsAdmin {
       within(clock, options, 'create the job', async (signal) => {
         const checked = checkedDefinition(job)
         const request = { ...checked, flows: [...checked.flows], secret: optionalText(job.secret, 'the secret') ?? '' }
+        if (checked.kind === 'webhook' && formatOf(checked.spec) === 'minio')
+          await requireWebhookVersion(meta, 'the webhook format minio', signal)
         return jobOf(await meta.call('createJob', request, { signal }))
       }),
     get: (name, options = {}) =>
@@ -44,9 +56,11 @@ export function createJobs(env: Env, meta: MetaCaller): JobsAdmin {
         return listAfter(env, meta, checkedCount(options.after ?? 0, 'after'), waitMs, signal)
       }),
     change: (name, change, options = {}) =>
-      within(clock, options, 'change the job', async (signal) =>
-        jobOf(await meta.call('changeJob', changeOf(name, change), { signal })),
-      ),
+      within(clock, options, 'change the job', async (signal) => {
+        const request = changeOf(name, change)
+        if (request.target !== null) await requireWebhookVersion(meta, 'a new target', signal)
+        return jobOf(await meta.call('changeJob', request, { signal }))
+      }),
     remove: (name, options = {}) =>
       within(clock, options, 'remove the job', async (signal) => {
         // An earlier attempt may have succeeded.
@@ -107,7 +121,7 @@ function idOf(lease: JobLease | undefined): holdfast.v1.JobLeaseId.$Properties {
 }
 
 function changeOf(name: JobName, change: JobChange | undefined): holdfast.v1.ChangeJobRequest.$Properties {
-  const { ifRevision, spec, paused, secret, clearNotes } = change ?? {}
+  const { ifRevision, spec, paused, secret, clearNotes, target } = change ?? {}
   if (paused !== undefined && typeof paused !== 'boolean') {
     throw new StoreError('INVALID_ARGUMENT', 'paused is not a boolean: give true or false')
   }
@@ -118,6 +132,7 @@ function changeOf(name: JobName, change: JobChange | undefined): holdfast.v1.Cha
     paused: paused ?? null,
     secret: optionalText(secret, 'the secret') ?? null,
     clearNotes: clearNotes === undefined ? null : checkedNoteKind(clearNotes),
+    target: target === undefined ? null : checkedTarget(target),
   }
 }
 

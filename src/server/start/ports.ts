@@ -44,7 +44,7 @@ export interface Services {
   updateRootKey(signal: AbortSignal): Promise<void>
   /** Never rejects. */
   createBuckets(signal: AbortSignal): Promise<void>
-  /** Tries until the cluster has accepted or refused the file of `--apply`. Never rejects. */
+  /** Tries until the cluster has accepted or refused the preset webhooks and the file of `--apply`. Never rejects. */
   applyFile(signal: AbortSignal): Promise<void>
   /** Then tries to apply the file's address and archives, until that succeeds. Never rejects. */
   finishFile(signal: AbortSignal): Promise<void>

@@ -20,15 +20,21 @@ const eventChoices = [
   ['removed', 'Deletes'],
 ] as const
 
+const formatChoices = [
+  ['s3', 'Amazon S3'],
+  ['minio', 'MinIO'],
+] as const
+
 const eventWords: Readonly<Record<string, string>> = {
   's3:ObjectCreated:*': 'uploads',
   's3:ObjectRemoved:*': 'deletes',
   's3:LifecycleExpiration:*': 'expiries',
+  's3:ObjectAccessed:*': 'reads (not reported)',
 }
 
-function describeRule({ events, prefix, suffix }: NotificationRule): string {
+function describeRule({ events, minioEvents = [], prefix, suffix }: NotificationRule): string {
   const names = prefix || suffix ? ` of ${prefix ?? ''}*${suffix ?? ''}` : ''
-  return showName(events.map((event) => eventWords[event] ?? event).join(', ') + names)
+  return showName([...events, ...minioEvents].map((event) => eventWords[event] ?? event).join(', ') + names)
 }
 
 /** An idle webhook has not shown that its address works, so it gets no check mark. */
@@ -74,6 +80,10 @@ function AddWebhook({ bucket, onClose }: ChangeProps): VNode {
         <Field label="Names start with" name="prefix" />
         <Field label="Names end with" name="suffix" />
       </div>
+      <div class="pair">
+        <Choice label="Format" name="format" options={formatChoices} />
+        <Field label="Token" name="token" type="password" hint="Optional, for MinIO’s format" />
+      </div>
       <Entry
         label="CA certificate"
         hint="Only if the receiver’s certificate comes from a private CA. Paste its text."
@@ -118,7 +128,7 @@ export function Webhooks({ details, mayEdit, reload }: SettingProps): VNode {
     const rules = (config.notifications ?? []).filter((rule) => webhookOf(rule) === webhook.name)
     const cells = [
       showName(webhook.name),
-      showName(webhook.target),
+      showName(webhook.target) + (webhook.format === 'minio' ? ', in MinIO’s format' : ''),
       rules.map(describeRule).join('; '),
       <span key="state">
         <StatusIcon tone={tone} /> {state}

@@ -10,9 +10,12 @@ import {
   formatSubscriptions,
   type NotificationRule,
   parseWebhookState,
+  type WebhookFormat,
+  webhookFormats,
 } from '../../../src/model/replication/webhooks.ts'
 import type { HttpPoster } from '../../../src/ports/http/poster.ts'
 import { webhookRunner } from '../../../src/replication/webhook/runner.ts'
+import { formatSecret } from '../../../src/replication/webhook/secret.ts'
 import type { ChangesOptions } from '../../../src/sdk/api/replication/change-types.ts'
 import type { JobSave } from '../../../src/sdk/api/replication/job-types.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
@@ -37,6 +40,8 @@ class World {
   readonly accepted: Message[] = []
   readonly attemptsMs: number[] = []
   trimmed = 0
+  format: WebhookFormat = 's3'
+  head: () => Promise<object> = () => Promise.reject(new StoreError('NOT_FOUND', 'gone'))
   rules = [everything]
   hidden: string[] = []
   job = jobNamed('hook', { spec: formatSubscriptions([{ bucket: 'b', cursor: '0', index: 0, timeMs: 5 }]) })
@@ -67,10 +72,10 @@ class World {
     }
     const get = async () => ({ name: 'b', createdMs: 1, config: { notifications: this.rules }, hidden: this.hidden })
     const changes = (_: string, options: ChangesOptions) => this.#changes(options, signal)
-    const store = { changes, buckets: { get } } as unknown as Store
+    const store = { changes, head: () => this.head(), buckets: { get } } as unknown as Store
     const entropy = { unit: () => 1, bytes: (length: number) => new Uint8Array(length) }
     const env = { clock: this.clock, entropy, log: silentLog, metrics: silentMetrics }
-    const secret = JSON.stringify({ url: 'http://127.0.0.1/', signingSecret })
+    const secret = formatSecret({ url: 'http://127.0.0.1/', signingSecret, format: this.format })
     const runner = webhookRunner(() => ({ post: this.#post, close: () => undefined }), nodeCrypto)
     const ended = runner({ env, store, job: this.job, secret, generation: 1, signal, save })
     const kill = (): void => {
@@ -160,6 +165,31 @@ describe('the events of a webhook', () => {
   })
 })
 
+describe("the events of a webhook in MinIO's format", () => {
+  const minioWorld = (): World => Object.assign(new World(), { format: 'minio' })
+
+  it('show an expiry as a delete, and pass lost events without a message', async () => {
+    const world = minioWorld()
+    world.rules = [{ ...everything, events: ['s3:ObjectRemoved:*'] }]
+    for (const key of ['lost', 'k']) world.commit(key, { kind: 'delete', cause: 'lifecycle', timeMs: 59_907 })
+    world.trimmed = 1
+    world.start()
+    await pass(world.clock, 600)
+    expect([world.summaries, world.cursor]).to.deep.equal([['s3:ObjectRemoved:Delete b/k'], '2'])
+    expect(world.accepted[0]?.Records[0]).to.include({ eventTime: '1970-01-01T00:00:59.907Z' })
+    expect(parseWebhookState(world.job.state).lastGap).to.include({ reason: 'trimmed' })
+  })
+
+  it('wait while their metadata cannot be read', async () => {
+    for (const code of ['UNAVAILABLE', 'PERMISSION_DENIED'] as const) {
+      const world = minioWorld()
+      world.head = () => Promise.reject(new StoreError(code, 'no'))
+      world.commit('k')
+      expect([await codeOf(world.start().ended), world.cursor, world.accepted]).to.deep.equal([code, '0', []])
+    }
+  })
+})
+
 describe('the delivery to a webhook', () => {
   it('retries with backoff, and holds the cursor and the later events of the key', async () => {
     const world = new World()
@@ -205,8 +235,9 @@ describe('the delivery to a webhook', () => {
   })
 
   it('misses no event and keeps the order of each key, whatever fails', async () => {
-    for (let seed = 1; seed <= 10; seed++) {
+    for (let seed = 1; seed <= 20; seed++) {
       const [world, random] = [new World(), new Prng(seed)]
+      world.format = webhookFormats[seed % webhookFormats.length]!
       world.answer = () => ({ status: random.below(5) === 0 ? 500 : 200, delayMs: random.below(3) * 50 })
       let run = world.start()
       for (let step = 0; step < 60; step++) {

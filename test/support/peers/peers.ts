@@ -55,11 +55,12 @@ export function peerOf(endpoint: string | undefined, key: Credentials, stop: () 
 /** Several drives form erasure sets of four. `encrypts` gives it a key for SSE-S3 and SSE-KMS; the key's name is `test-key`. */
 export async function startMinio(
   directory: string,
-  { encrypts = false, drives = 1, scansFast = false, origins = '' } = {},
+  { encrypts = false, drives = 1, scansFast = false, origins = '', variables = {} } = {},
 ): Promise<Minio> {
   const key = { accessKeyId: 'minio-root', secretAccessKey: randomBytes(16).toString('hex') }
   const environment = {
     ...minioEnv(key),
+    ...variables,
     ...(drives === 1 ? { MINIO_STORAGE_CLASS_STANDARD: 'EC:0' } : { MINIO_ERASURE_SET_DRIVE_COUNT: '4' }),
     ...(origins !== '' && { MINIO_API_CORS_ALLOW_ORIGIN: origins }),
     ...(scansFast && { MINIO_SCANNER_SPEED: 'fastest' }),

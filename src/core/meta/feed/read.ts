@@ -158,6 +158,7 @@ function changeOf(bucket: string, record: ChangeRecord, cursor: string): Change 
     timeMs,
     cursor,
     ...(record.sourceIp !== undefined && { sourceIp: record.sourceIp }),
+    ...(record.detail !== undefined && { detail: record.detail }),
   }
   return record.stamps === undefined ? change : { ...change, stamps: record.stamps }
 }

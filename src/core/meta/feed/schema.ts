@@ -11,7 +11,7 @@
 
 import { allocateBytes, getU32, putU32, putU64 } from '../../../base/bytes.ts'
 import { bytes, list, oneOf, type Schema, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
-import { changeCauses, changeKinds, type FeedConfig } from '../../../model/replication/changes.ts'
+import { changeCauses, changeKinds, type FeedConfig, updateDetails } from '../../../model/replication/changes.ts'
 import { fieldStamps } from '../schema/attributes.ts'
 
 export const feedConfig: Schema<FeedConfig> = struct({ maxAgeMs: uint, maxChanges: uint })
@@ -54,7 +54,13 @@ const firstChange = struct({
   bytesBefore: uint,
 })
 /** The optional fields exist since cluster version 4. `foreignId` is shown instead of the id of the sequence. */
-export const changeRecord = trailing(firstChange, { stamps: fieldStamps, sourceIp: text, foreignId: text })
+export const changeRecord = trailing(firstChange, {
+  stamps: fieldStamps,
+  sourceIp: text,
+  foreignId: text,
+  /** Since cluster version 7. */
+  detail: oneOf(updateDetails),
+})
 export type ChangeRecord = TypeOf<typeof changeRecord>
 
 /** Ends a command that writes or deletes objects (cluster version 4). A commit has one address for each operation. */

@@ -7,6 +7,7 @@
 
 import { quote } from '../../../model/names.ts'
 import {
+  formatOf,
   formatSubscriptions,
   type NotificationRule,
   openSubscriptions,
@@ -16,7 +17,7 @@ import {
 } from '../../../model/replication/webhooks.ts'
 import { getBucketSettings } from '../access/bucket-settings.ts'
 import { changeSpec } from '../jobs/execute.ts'
-import { findJobNumber, readJob, readJobState, readJobTable } from '../jobs/read.ts'
+import { findJobNumber, mustJob, readJob, readJobState, readJobTable } from '../jobs/read.ts'
 import { refuse } from '../refuse.ts'
 import { bucketKeys, documentRecord, type SettingsChange } from '../schema/bucket-settings.ts'
 import type { Transaction } from '../view.ts'
@@ -34,6 +35,11 @@ function subscriptionsOf(tx: Transaction, name: string): Subscription[] | undefi
   const number = findJobNumber(readJobTable(tx), { kind: 'webhook', name })
   const job = number === undefined ? undefined : readJob(tx, number)
   return job && openSubscriptions(job.settings.spec, readJobState(tx, job.number))
+}
+
+function setSubscriptions(tx: Transaction, name: string, subscriptions: readonly Subscription[]): void {
+  const job = { kind: 'webhook', name } as const
+  changeSpec(tx, job, formatSubscriptions(subscriptions, formatOf(mustJob(tx, job).settings.spec)))
 }
 
 function subscribe(tx: Transaction, bucket: string, name: string, hadRule: boolean): void {
@@ -55,16 +61,12 @@ function subscribe(tx: Transaction, bucket: string, name: string, hadRule: boole
   }
   // `existing` is of a deleted bucket. Its cursor is kept, so that the replicator finds and reports the gap.
   const { cursor, timeMs } = existing ?? { cursor: feedEnd(tx, bucket), timeMs: tx.nowMs }
-  changeSpec(
-    tx,
-    { kind: 'webhook', name },
-    formatSubscriptions([...others, { bucket, cursor, index: tx.index, timeMs }]),
-  )
+  setSubscriptions(tx, name, [...others, { bucket, cursor, index: tx.index, timeMs }])
 }
 
 function unsubscribe(tx: Transaction, bucket: string, name: string): void {
   const others = subscriptionsOf(tx, name)?.filter((one) => one.bucket !== bucket)
-  if (others !== undefined) changeSpec(tx, { kind: 'webhook', name }, formatSubscriptions(others))
+  if (others !== undefined) setSubscriptions(tx, name, others)
 }
 
 /** `store` applies `change` to the bucket's settings. */

@@ -110,9 +110,10 @@ function changeJob(tx: Transaction, change: Body<'changeJob'>): Reply {
     refuse('CONDITION_FAILED', `${found}: read it again and repeat the change`)
   }
   const [[spec = settings.spec], [paused = settings.paused], [secret]] = [change.spec, change.paused, change.secret]
-  if (spec !== settings.spec || paused !== settings.paused || secret !== undefined) {
+  const { target = settings.target } = change
+  if (spec !== settings.spec || target !== settings.target || paused !== settings.paused || secret !== undefined) {
     dependOnMasterKey(tx, secret)
-    const changed = { spec, paused, secret: secret ?? settings.secret, revision: settings.revision + 1 }
+    const changed = { spec, target, paused, secret: secret ?? settings.secret, revision: settings.revision + 1 }
     tx.put(jobKeys.settings(number), jobSettingsRecord, { ...settings, ...changed })
   }
   let table = readJobTable(tx)

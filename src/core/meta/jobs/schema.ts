@@ -4,7 +4,7 @@
  */
 
 import { concatBytes, putU64, utf8 } from '../../../base/bytes.ts'
-import { bool, bytes, list, oneOf, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import { bool, bytes, list, oneOf, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import { flowDirections, flowPhases, jobKinds, noteKinds } from '../../../model/replication/jobs.ts'
 
 function numbered(start: string, number: number): Uint8Array {
@@ -127,15 +127,19 @@ export const jobCommands = {
   },
   changeJob: {
     tag: 151,
-    body: struct({
-      ...now,
-      ...jobName,
-      ifRevision: list(uint),
-      spec: list(text),
-      paused: list(bool),
-      secret: list(jobSecret),
-      clear: list(oneOf(noteKinds)),
-    }),
+    // `target` exists since cluster version 7.
+    body: trailing(
+      struct({
+        ...now,
+        ...jobName,
+        ifRevision: list(uint),
+        spec: list(text),
+        paused: list(bool),
+        secret: list(jobSecret),
+        clear: list(oneOf(noteKinds)),
+      }),
+      { target: text },
+    ),
   },
   removeJob: { tag: 152, body: struct({ ...now, ...jobName }) },
   acquireJob: { tag: 153, body: struct({ ...now, ...jobName, holder: text }) },

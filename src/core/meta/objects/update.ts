@@ -4,6 +4,7 @@ import { crc32c } from '../../../base/crc32c.ts'
 import { encode, type TypeOf } from '../../../base/schema.ts'
 import { grantsOthers } from '../../../model/access/acl.ts'
 import { checkKey, quote } from '../../../model/names.ts'
+import type { UpdateDetail } from '../../../model/replication/changes.ts'
 import { mergeVersion } from '../../../model/replication/pairing.ts'
 import { allFields, stampChange, stampsOf } from '../../../model/replication/stamps.ts'
 import { checkObjectAcl } from '../access/bucket-settings.ts'
@@ -53,7 +54,8 @@ export function updateObject(tx: Transaction, body: Extract<Command, { kind: 'up
     legalHold: change.legalHold ?? before?.legalHold,
     retention,
   }
-  const stored = rewriteVersion(tx, slot, { ...stamped(tx, slot, object, update), attributes, localRetention })
+  const changed = { ...stamped(tx, slot, object, update), attributes, localRetention }
+  const stored = rewriteVersion(tx, slot, changed, detailOf(update))
   const reply = committedReply([committedObject(slot, stored, false)], 0, [factsOf(slot, stored)])
   keepOutcome(tx, commitId, fingerprint, 0, reply.objects, reply)
   return reply
@@ -72,4 +74,13 @@ function stamped(
   if (updated === undefined) return object
   if (tx.cluster().version < mergeVersion) return { ...object, updated }
   return { ...object, updated, stamps: stampChange(stampsOf(object), fields, updated) }
+}
+
+function detailOf({
+  change,
+  removesRetention,
+}: Extract<Command, { kind: 'updateObject' }>['update']): UpdateDetail | undefined {
+  if (change.tags !== undefined) return Object.keys(change.tags).length > 0 ? 'put-tags' : 'delete-tags'
+  if (removesRetention || change.retention !== undefined) return 'retention'
+  return change.legalHold === undefined ? undefined : 'legal-hold'
 }

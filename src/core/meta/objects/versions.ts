@@ -19,7 +19,12 @@ import {
   nativeS3Etag,
   nullVersionId,
 } from '../../../model/objects/attributes.ts'
-import type { ChangeCause, ChangeKind } from '../../../model/replication/changes.ts'
+import {
+  type ChangeCause,
+  type ChangeKind,
+  type UpdateDetail,
+  updateDetailsVersion,
+} from '../../../model/replication/changes.ts'
 import { stampsOf } from '../../../model/replication/stamps.ts'
 import { dequeue, enqueue, mayFormStripe } from '../conversion/queue.ts'
 import type { QueuedVersion } from '../conversion/schema.ts'
@@ -162,7 +167,7 @@ export function recordChange(
   tx: Transaction,
   { bucket, key, settings, cause, sourceIp }: KeySlot,
   kind: ChangeKind,
-  { object, isMarker }: Pick<Version, 'object' | 'isMarker'>,
+  { object, isMarker, detail }: Pick<Version, 'object' | 'isMarker'> & { readonly detail?: UpdateDetail | undefined },
   previous = 0,
 ): void {
   if (settings.feed === undefined) return
@@ -182,6 +187,7 @@ export function recordChange(
     bytesBefore,
     sourceIp,
     foreignId: object.foreignId,
+    detail: detail !== undefined && tx.cluster().version >= updateDetailsVersion ? detail : undefined,
     stamps:
       kind === 'delete' && mergingPairing(tx, bucket.before.number)?.twoWay === true ? stampsOf(object) : undefined,
   }))
@@ -277,12 +283,17 @@ function queuedOf(key: string, object: ObjectRecord): QueuedVersion {
 }
 
 /** Stores a version with changed attributes in its place. Returns it as stored. */
-export function rewriteVersion(tx: Transaction, slot: KeySlot, object: ObjectRecord): ObjectRecord {
+export function rewriteVersion(
+  tx: Transaction,
+  slot: KeySlot,
+  object: ObjectRecord,
+  detail?: UpdateDetail,
+): ObjectRecord {
   const stored = touched(tx, object)
   const sequence = sequenceOf(object)
   if (slot.current !== undefined && sequenceOf(slot.current) === sequence) tx.put(slot.at, objectRecord, stored)
   else new History(tx, slot).change(sequence, { object: stored })
-  recordChange(tx, slot, 'update', { object: stored, isMarker: false })
+  recordChange(tx, slot, 'update', { object: stored, isMarker: false, detail })
   return stored
 }
 

@@ -4,6 +4,7 @@ import {
   arnPattern,
   type EventType,
   eventTypes,
+  minioEventPattern,
   type NotificationRule,
   type RuleElement,
   ruleElements,
@@ -34,6 +35,31 @@ function encodeFilter(plain: string | undefined, given = plain): string | undefi
   return plain?.replace(/[%+]/g, encodeURIComponent)
 }
 
+/** MinIO's filters are plain text, in which a `*` beside the rest of the key adds nothing. */
+const minioFilters = {
+  prefix: (given: string): string => given.replace(/\*$/, ''),
+  suffix: (given: string): string => given.replace(/^\*/, ''),
+}
+
+/** Reads the filters of a rule from `readNotifications` again, as MinIO does. */
+export function withMinioFilters(rule: NotificationRule): NotificationRule {
+  const { encodedPrefix, encodedSuffix, ...rest } = rule
+  const [givenPrefix, givenSuffix] = [encodedPrefix ?? rule.prefix, encodedSuffix ?? rule.suffix]
+  const prefix = givenPrefix && minioFilters.prefix(givenPrefix)
+  const suffix = givenSuffix && minioFilters.suffix(givenSuffix)
+  return {
+    ...rest,
+    ...present({ prefix, encodedPrefix: prefix === givenPrefix ? undefined : givenPrefix }),
+    ...present({ suffix, encodedSuffix: suffix === givenSuffix ? undefined : givenSuffix }),
+  }
+}
+
+function shownFilter(rule: NotificationRule, name: 'prefix' | 'suffix', given: string | undefined): string | undefined {
+  const plain = rule[name]
+  if (rule.webhook === undefined) return encodeFilter(plain, given)
+  return given !== undefined && minioFilters[name](given) === plain ? given : plain
+}
+
 function readFilter(filter: XmlElement | undefined): Filters {
   const key = filter && new Fields(filter, ['S3Key']).one('S3Key')
   const found: Filters = {}
@@ -52,9 +78,13 @@ function readFilter(filter: XmlElement | undefined): Filters {
 }
 
 function readEvent(text: string): EventType {
-  const event = eventTypes.find((type) => type === text.trim())
+  const event = eventTypes.find((type) => type === text)
   if (event !== undefined) return event
-  throw new S3Error('InvalidArgument', `The event is not supported for notifications: use ${eventTypes.join(', ')}.`)
+  throw unsupportedEvent()
+}
+
+export function unsupportedEvent(): S3Error {
+  return new S3Error('InvalidArgument', `The event is not supported for notifications: use ${eventTypes.join(', ')}.`)
 }
 
 function readRule(rule: XmlElement, kind: RuleElement, defaultId: string): NotificationRule {
@@ -62,13 +92,16 @@ function readRule(rule: XmlElement, kind: RuleElement, defaultId: string): Notif
   const arn = (fields.text(kind) ?? fields.missing(kind)).trim()
   if (!arnPattern.test(arn))
     throw new S3Error('InvalidArgument', 'The ARN is not valid: use arn:holdfast:sqs:::WEBHOOK.')
-  const events = fields.texts('Event').map(readEvent)
-  if (events.length === 0) fields.missing('Event')
+  const types = fields.texts('Event').map((text) => text.trim())
+  if (types.length === 0) fields.missing('Event')
+  const minioEvents = types.filter((type) => minioEventPattern.test(type))
+  const events = types.filter((type) => !minioEventPattern.test(type)).map(readEvent)
   const id = fields.text('Id') || defaultId
   return {
     id,
     arn,
     events,
+    ...(minioEvents.length > 0 && { minioEvents }),
     ...readFilter(fields.one('Filter')),
     ...present({ element: kind === 'Queue' ? undefined : kind }),
   }
@@ -83,22 +116,30 @@ export function readNotifications(document: XmlElement, idPrefix: string): Notif
   if (fields.all('EventBridgeConfiguration').length > 0) {
     throw new S3Error('NotImplemented', 'Notifications to EventBridge are not implemented.')
   }
-  return ruleElements
+  const rules = ruleElements
     .flatMap((kind) => fields.all(`${kind}Configuration`).map((rule) => ({ kind, rule })))
     .map(({ kind, rule }, at) => readRule(rule, kind, `${idPrefix}-${at + 1}`))
+  // Each run of `mc event add` sends its rule again, without an id. A repeated script would reach the limit of rules.
+  const seen = new Set<string>()
+  return rules.filter(({ id, ...content }, at) => {
+    const text = JSON.stringify(content)
+    const isRepeated = seen.has(text) && id === `${idPrefix}-${at + 1}` && content.arn.startsWith('arn:minio:')
+    seen.add(text)
+    return !isRepeated
+  })
 }
 
 function ruleXml(rule: NotificationRule): Xml {
-  const { id, arn, events, element: kind = 'Queue' } = rule
-  const prefix = encodeFilter(rule.prefix, rule.encodedPrefix)
-  const suffix = encodeFilter(rule.suffix, rule.encodedSuffix)
+  const { id, arn, events, minioEvents = [], element: kind = 'Queue' } = rule
+  const prefix = shownFilter(rule, 'prefix', rule.encodedPrefix)
+  const suffix = shownFilter(rule, 'suffix', rule.encodedSuffix)
   const filters = Object.entries(present({ Prefix: prefix, Suffix: suffix })).map(([name, value]) =>
     element('FilterRule', [element('Name', name), element('Value', value)]),
   )
   return element(`${kind}Configuration`, [
     element('Id', id),
     element(kind, arn),
-    ...events.map((event) => element('Event', event)),
+    ...[...events, ...minioEvents].map((event) => element('Event', event)),
     filters.length === 0 ? undefined : element('Filter', element('S3Key', filters)),
   ])
 }

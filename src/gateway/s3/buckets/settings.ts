@@ -6,6 +6,7 @@ import { impliedBySettings, type SettingsInForce, subscribedRules } from '../../
 import { fromUtf8 } from '../../../base/bytes.ts'
 import { corsXml, readCors } from '../../../core/s3/buckets/cors-xml.ts'
 import { lifecycleXml, readLifecycle } from '../../../core/s3/buckets/lifecycle-xml.ts'
+import { checkTarget, isWrittenForMinio, withWebhook } from '../../../core/s3/buckets/notification-targets.ts'
 import { notificationsXml, readNotifications } from '../../../core/s3/buckets/notification-xml.ts'
 import {
   encryptionXml,
@@ -25,11 +26,12 @@ import { aclXml } from '../../../core/s3/objects/acl.ts'
 import { bucketTagsMax, taggingXml, tagsOfXml } from '../../../core/s3/objects/tags.ts'
 import { element, root } from '../../../core/s3/xml.ts'
 import { isPublicAcl } from '../../../model/access/acl.ts'
+import { formatOf, minioWebhooksVersion, webhookOf } from '../../../model/replication/webhooks.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { bucketKeyVersion } from '../../../model/objects/bucket-config.ts'
 import type { BucketChange, BucketConfig, BucketDetails } from '../../../sdk/api/bucket-types.ts'
 import type { Operation, S3Call, S3Response } from '../call.ts'
-import { requireVersion } from '../cluster-version.ts'
+import { hasVersion, requireVersion } from '../cluster-version.ts'
 import { aclOfRequest, checkAclChange } from '../objects/shared/request-acl.ts'
 
 interface Setting {
@@ -114,7 +116,18 @@ async function putLifecycle(call: S3Call): Promise<BucketChange> {
 
 async function putNotifications(call: S3Call): Promise<BucketChange> {
   const rules = readNotifications(await call.payload.xml('NotificationConfiguration'), call.id)
-  return { notifications: rules.length === 0 ? null : rules }
+  if (!rules.some(isWrittenForMinio)) return { notifications: rules.length === 0 ? null : rules }
+  const { jobs } = await call.store.admin.jobs.list({ signal: call.signal })
+  const webhooks = new Map(jobs.flatMap(({ kind, name, spec }) => (kind === 'webhook' ? [[name, formatOf(spec)]] : [])))
+  // An older cluster cannot store the choice, so the end of the ARN still counts there.
+  const chooses = await hasVersion(call, minioWebhooksVersion)
+  const notifications = chooses ? rules.map((rule) => withWebhook(rule, webhooks)) : rules
+  for (const rule of notifications) {
+    if (!chooses && webhookOf(rule) === 'webhook' && !webhooks.has('webhook'))
+      await requireVersion(call, minioWebhooksVersion, "A rule for one of MinIO's targets", 'InvalidArgument')
+    checkTarget(rule, webhooks)
+  }
+  return { notifications }
 }
 
 const settings: readonly Setting[] = [

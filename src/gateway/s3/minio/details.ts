@@ -4,7 +4,7 @@
  * Invariant: a caller sees only what HeadObject and GetObjectTagging would show it.
  */
 
-import { textOfHeader } from '../../../core/s3/objects/header-text.ts'
+import { metadataOf } from '../../../core/s3/objects/event-records.ts'
 import { describingHeaders } from '../../../core/s3/objects/metadata.ts'
 import { element, readableElement, type Xml } from '../../../core/s3/xml.ts'
 import type { Tags } from '../../../sdk/api/object-types.ts'
@@ -25,17 +25,6 @@ interface Version {
 }
 
 const lookupsAtOnce = 64
-
-/** Clients compare the names exactly, and MinIO spells them `content-type` and `X-Amz-Meta-Name`. */
-function metadataOf(headers: Record<string, string | undefined>): Record<string, string> {
-  const metadata: Record<string, string> = {}
-  for (const [name, value] of Object.entries(headers)) {
-    const isCapitalized = /^x-amz-(meta|server)-/.test(name)
-    const shown = isCapitalized ? name.replaceAll(/(?:^|-)[a-z]/g, (start) => start.toUpperCase()) : name
-    if (value !== undefined) metadata[shown] = textOfHeader(value)
-  }
-  return metadata
-}
 
 async function lookUp(call: S3Call, { key, versionId, isDeleteMarker }: Version): Promise<Details> {
   const name = { bucket: call.bucketName, key, versionId }

@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs'
 import { environmentName } from '../../../config/environment.ts'
 import { loadConfig } from '../../../config/load.ts'
 import { metaOptions, storageOptions } from '../../../config/options.ts'
-import { serverOptions, serverVariables, tokenVariable } from '../../../config/options/server.ts'
+import { minioWebhookVariable, serverOptions, serverVariables, tokenVariable } from '../../../config/options/server.ts'
 import { masterKeyVariable, readMasterKeys, readMetricsToken } from '../../../config/secrets.ts'
 import type { ConfigValues } from '../../../config/values.ts'
 import { hashOfCertificate } from '../../../drivers/tls/issue.ts'
@@ -65,7 +65,8 @@ export interface CheckedStart {
 export function takeEnvironment(): NodeJS.ProcessEnv {
   const environment = { ...process.env }
   const options = serverOptions.map(({ name }) => environmentName(name))
-  for (const name of [...options, ...serverVariables, masterKeyVariable]) delete process.env[name]
+  const webhooks = Object.keys(environment).filter((name) => minioWebhookVariable.test(name))
+  for (const name of [...options, ...webhooks, ...serverVariables, masterKeyVariable]) delete process.env[name]
   return environment
 }
 

@@ -6,6 +6,7 @@ import {
   minioPasswordVariable,
   minioRootAccessVariable,
   minioUserVariable,
+  minioWebhookVariable,
   serverVariables,
 } from '../../../config/options/server.ts'
 import { parseBoolean } from '../../../config/units.ts'
@@ -67,6 +68,7 @@ export function wantsEncryption(environment: Environment): boolean {
 export function ignoredVariables(environment: Environment, read: readonly string[], readsKey: boolean): string[] {
   const known = [
     ...read,
+    ...Object.keys(environment).filter((name) => minioWebhookVariable.test(name)),
     minioOriginsVariable,
     minioRootAccessVariable,
     ...(readsKey ? keyVariables : []),

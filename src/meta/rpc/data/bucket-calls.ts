@@ -18,6 +18,7 @@ import {
   minioCompatibleVersion,
 } from '../../../model/objects/bucket-config.ts'
 import { checkOwner, parseBucketChange } from '../../../model/objects/check-settings.ts'
+import { minioWebhooksVersion } from '../../../model/replication/webhooks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { userOf } from '../../access/principal.ts'
 import type { Caller } from '../callers.ts'
@@ -149,6 +150,8 @@ function toChange(deps: HandlerDeps, bucket: string, change: BucketChange): Sett
   const { objectLock: lock, policy } = change
   if (change.bucketKey !== undefined) requireVersion(bucketKeyVersion, deps.machine.cluster()?.version)
   if (change.minioCompatible !== undefined) requireVersion(minioCompatibleVersion, deps.machine.cluster()?.version)
+  if (change.notifications?.some((rule) => (rule.webhook ?? rule.minioEvents) !== undefined))
+    requireVersion(minioWebhooksVersion, deps.machine.cluster()?.version)
   const retention = lock?.defaultRetention
   return {
     set: {

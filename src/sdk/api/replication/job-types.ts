@@ -24,6 +24,8 @@ export interface JobChange {
   readonly spec?: string | undefined
   readonly paused?: boolean | undefined
   readonly secret?: string | undefined
+  /** Needs cluster version 7. */
+  readonly target?: string | undefined
   /** Removes all notes of this kind. */
   readonly clearNotes?: NoteKind | undefined
 }

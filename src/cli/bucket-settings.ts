@@ -1,6 +1,7 @@
 /** The settings of a bucket in words, for the CLI and the console's page. */
 
 import { idleUploadDays } from '../model/objects/bucket-config.ts'
+import { defaultKmsName } from '../model/objects/kms.ts'
 import { minioOriginsVariable } from '../model/objects/origins.ts'
 import type {
   BucketDetails,
@@ -67,7 +68,15 @@ export function describeSettings(details: BucketDetails): [string, string][] {
       'versioning',
       config.versioning === undefined ? 'off' : { Enabled: 'on', Suspended: 'suspended' }[config.versioning],
     ),
-    fact('encryption', 'encryption', config.encryption === undefined ? 'off' : 'on'),
+    fact(
+      'encryption',
+      'encryption',
+      config.encryption === undefined
+        ? 'off'
+        : config.kms
+          ? `on, as aws:kms with the key ${config.kms.keyId ?? defaultKmsName}`
+          : 'on',
+    ),
     fact('object lock', 'objectLock', config.objectLock === undefined ? 'off' : describeLock(config.objectLock)),
     ...(config.lifecycle?.map(describeRule) ?? ['none']).map((text) => fact('lifecycle', 'lifecycle', text)),
     ...(abortsIdleUploads

@@ -85,6 +85,7 @@ export const errorReasons = [
   'key-required',
   'wrong-key',
   'encryption-required',
+  'undeclared-kms-key',
   'invalid-tag',
   'no-master-key',
   'limited-key',

@@ -20,6 +20,7 @@ import {
   type StoredEncryption,
   type Tags,
 } from '../model/objects/attributes.ts'
+import { checkKmsId, type KmsKey } from '../model/objects/kms.ts'
 import { nameOf, safeCounter } from './checks.ts'
 import type { holdfast } from './messages.ts'
 
@@ -49,7 +50,7 @@ export function attributesToWire(attributes: StoredAttributes): holdfast.v1.Obje
   if (acl !== undefined) sent.acl = aclToWire(acl)
   if (retention !== undefined) sent.retention = retention
   if (legalHold !== undefined) sent.legalHold = legalHoldToWire(legalHold)
-  if (encryption !== undefined) sent.encryption = encryption
+  if (encryption !== undefined) sent.encryption = encryptionToWire(encryption)
   if (parts !== undefined) sent.parts = parts
   return sent
 }
@@ -171,13 +172,29 @@ export function legalHoldFromWire(sent: string | Unset): boolean | undefined {
   return sent ? nameOf(sent, ['ON', 'OFF'], 'legal_hold') === 'ON' : undefined
 }
 
+export function kmsFromWire(sent: holdfast.v1.KmsKey.$Properties | Unset): KmsKey | undefined {
+  return sent ? { keyId: sent.keyId ?? '', ...(sent.bucketKey === true && { bucketKey: true }) } : undefined
+}
+
+export function kmsToWire({ keyId, bucketKey = false }: KmsKey): holdfast.v1.KmsKey.$Properties {
+  return { keyId, bucketKey }
+}
+
+function encryptionToWire({ kms, ...stored }: StoredEncryption): holdfast.v1.ObjectEncryption.$Properties {
+  return kms === undefined ? stored : { ...stored, kms: kmsToWire(kms) }
+}
+
 function encryptionFromWire(sent: holdfast.v1.ObjectEncryption.$Properties | Unset): StoredEncryption | undefined {
   if (!sent) return undefined
   const data = sent.data ?? []
   if (data.length > most.encryptionDataBytesMax) {
     invalid(`field encryption.data has ${data.length} bytes: use at most ${most.encryptionDataBytesMax}`)
   }
+  const kms = kmsFromWire(sent.kms)
+  if (kms !== undefined) checkKmsId(kms.keyId)
+  if (kms !== undefined && sent.kind !== 'cluster') invalid('a KMS key cannot be combined with a customer key')
   return {
+    ...(kms && { kms }),
     kind: nameOf(sent.kind ?? '', encryptionKinds, 'encryption.kind'),
     plainSize: safeCounter(sent.plainSize ?? 0, 'encryption.plain_size'),
     data: Uint8Array.from(data),

@@ -36,7 +36,8 @@ describe('real processes: applications on a default server', () => {
   }
 
   it('makes encrypted, MinIO-compatible buckets, and names the variables that it ignores', async () => {
-    expect(one.running.output()).to.include('ignored: MINIO_BROWSER, MINIO_KMS_SECRET_KEY.').and.not.include('c2VjcmV0')
+    expect(one.running.output()).to.include('ignored: MINIO_BROWSER.').and.not.include('c2VjcmV0')
+    expect(await one.ok('defaults')).to.match(/KMS keys +default, name\n/)
     expect(one.running.output()).to.include('MINIO_BROWSER does not protect this server: the console is on')
     const request = { method: 'PUT', path: '/photos/a', body: 'a', headers: { 'x-amz-acl': 'public-read' } }
     expect((await send(name, request)).headers).to.include({ 'x-amz-server-side-encryption': 'AES256' })

@@ -11,7 +11,7 @@ import { bucketKeys, bucketSettingsRecord, noSettings } from '../../core/meta/sc
 import { keyParts, keys } from '../../core/meta/schema/keys.ts'
 import { historyRecord, type ObjectRecord, objectRecord, type PageChunk } from '../../core/meta/schema/records.ts'
 import type { GetCount } from '../../model/archive/get.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
 import type { BucketChange, BucketConfig } from '../../model/objects/bucket-config.ts'
 import { archivePeer, type ReplicaVersion } from '../../model/replication/pairing.ts'
@@ -74,7 +74,7 @@ export class BucketSource implements GetSource {
   async copy(progress: GetProgress): Promise<void> {
     const { store, job, signal } = this.#run
     const stored = await recordIn(this.#content.table, bucketKeys.settings(this.#range.name), bucketSettingsRecord)
-    const { versioning, objectLock, encryption, minioCompatible } = stored ?? noSettings
+    const { versioning, objectLock, encryption, kms, minioCompatible } = stored ?? noSettings
     if (progress.done.items < (progress.state.found?.items ?? 0)) {
       if (progress.done.items === 0) {
         await this.#create({ ...(versioning && { versioning }), ...(objectLock && { objectLock: {} }) })
@@ -85,7 +85,15 @@ export class BucketSource implements GetSource {
     await store.replica.unpair(job.name, { id: this.#id, signal })
     // These come last, because they would refuse or lock versions that are older than the settings.
     const late = JSON.parse(JSON.stringify({ objectLock, encryption, minioCompatible })) as BucketChange
-    await store.buckets.configure(job.name, { ...late, tags: null, feed: null }, { signal, keepOrigins: true })
+    const configure = (change: BucketChange): Promise<unknown> =>
+      store.buckets.configure(job.name, { ...change, tags: null, feed: null }, { signal, keepOrigins: true })
+    await configure(kms ? { ...late, kms } : late).catch((error: unknown) => {
+      // Another cluster may lack the name. The bucket then has SSE-S3, like its versions.
+      const lacksName =
+        hasCode(error, 'INCOMPATIBLE_VERSION') || (isStoreError(error) && error.details.reason === 'undeclared-kms-key')
+      if (kms === undefined || !lacksName) throw error
+      return configure(late)
+    })
   }
 
   async *#versions(): Batches<Archived> {
@@ -233,6 +241,7 @@ function versionOf({ key, object, isMarker }: Archived): ReplicaVersion {
     etag: toHex(object.etag),
     s3Etag: s3EtagOf(object),
     isEncrypted: object.attributes?.encryption !== undefined,
+    kms: object.attributes?.encryption?.kms,
     modifiedMs: object.modifiedMs,
     isForeign: object.foreignId !== undefined,
   }

@@ -88,6 +88,7 @@ export async function statVersion(run: Run, { bucket, key, versionId }: VersionN
     ['modified', `${showTime(head.modifiedMs)} UTC`],
     ['type', showName(head.contentType)],
     ...(head.encryption === undefined ? [] : [['encryption', `${head.encryption} key`]]),
+    ...(head.kms === undefined ? [] : [['KMS key', head.kms.keyId]]),
     ...(retention === undefined ? [] : [['retention', `${retention.mode} until ${showTime(retention.untilMs)} UTC`]]),
     ...(head.legalHold === true ? [['legal hold', 'on']] : []),
     ...named('meta', head.metadata),

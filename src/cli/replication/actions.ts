@@ -96,7 +96,8 @@ export async function add(run: Run, bucket: string, flags: AddFlags): Promise<vo
   }
   const { remote, bucket: remoteBucket } = await chooseRemote(flags, run.surroundings)
   await suggestBucket(run, bucket, () => run.store.buckets.get(bucket, run.limits))
-  const job = await withRemote(run, remote, (store) => {
+  const job = await withRemote(run, remote, async (store) => {
+    await warnOfKmsKeys(run, store, flags.to)
     const sites = { source: { store: run.store, bucket }, destination: { store, bucket: remoteBucket } }
     const [rule, { signal }] = [{ ...settings, ...sites, remote, target: flags.to }, run.limits]
     return flags.replace === true ? replaceRule(rule, signal) : addRule(rule, { bytes: randomBytes }, signal)
@@ -111,6 +112,18 @@ export async function add(run: Run, bucket: string, flags: AddFlags): Promise<vo
   const rule = await ruleView(run, bucket)
   const readOnly = settings.twoWay ? '' : `; ${showName(flags.to)} is now read-only`
   run.result(rule, `added ${showRoute(rule)}${readOnly}\n${progress}`)
+}
+
+/** The rule's key need not have the right to read the other cluster's defaults. */
+async function warnOfKmsKeys(run: Run, remote: Run['store'], target: string): Promise<void> {
+  const namesAt = async (store: Run['store']): Promise<readonly string[]> =>
+    (await store.admin.defaults.get(run.limits).catch(() => undefined))?.kmsKeys ?? []
+  const here = await namesAt(run.store)
+  const there = here.length === 0 ? [] : await namesAt(remote)
+  const names = here.filter((name) => !there.includes(name)).join(' ')
+  if (names === '') return
+  const command = `holdfast defaults set --kms-key ${names}`
+  warn(run.surroundings, `${showName(target)} stores aws:kms versions as SSE-S3 unless "${command}" was run there`)
 }
 
 function isCopyOf(...buckets: readonly string[]): (progress: WorkProgress) => boolean {
@@ -211,6 +224,13 @@ export async function verify(
         })
       : await (await import('./offsite.ts')).verifyOffsite(run, found, repaired, show, flags)
   const { compared, bytes, differences } = verified
+  if ('withoutKmsKey' in verified && verified.withoutKmsKey !== undefined) {
+    const why = '"holdfast defaults" at that site lists the names that it has not declared'
+    warn(
+      run.surroundings,
+      `the copies of ${plural(verified.withoutKmsKey, 'version')} are SSE-S3, without their KMS key: ${why}`,
+    )
+  }
   const verdict = differences === 0 ? 'no differences' : plural(differences, 'difference')
   run.result(
     { bucket, ...verified, listed },

@@ -5,6 +5,7 @@ import { type ReplicaMode, replicaModes } from '../../model/disks/replica-limit.
 import { formatScheme, parseScheme } from '../../model/erasure/scheme.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type ObjectOwnership, objectOwnerships } from '../../model/objects/bucket-config.ts'
+import { defaultKmsName } from '../../model/objects/kms.ts'
 import type { ChangedDefaults, ClusterDefaults } from '../../sdk/defaults/types.ts'
 import { type CommonOptions, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
 import { examples, table } from '../format.ts'
@@ -18,18 +19,22 @@ interface SetFlags extends CommonOptions {
   readonly minioCompatible?: 'on' | 'off'
   readonly virtualHost?: 'on' | 'off'
   readonly erasure?: string
+  readonly kmsKey?: string[]
   readonly lowerReplicas?: boolean
   readonly undo?: string
   readonly yes?: boolean
 }
 
 function showDefaults(defaults: ClusterDefaults): string {
+  const lost = defaults.undeclaredKmsKeys.join(', ')
   return table(
     [],
     [
       ['replicas', `${defaults.replicas}, now ${defaults.currentReplicas}`],
       ['object ownership', defaults.objectOwnership ?? 'none'],
       ['encryption', defaults.encryption ? 'on' : 'off'],
+      ['KMS keys', [defaultKmsName, ...defaults.kmsKeys].join(', ')],
+      ...(lost === '' ? [] : [['undeclared KMS keys', `${lost}: copies from other stores are stored as SSE-S3`]]),
       ['MinIO compatible', defaults.minioCompatible ? 'on' : 'off'],
       ['virtual host', defaults.virtualHost ? 'on' : 'off'],
       ['erasure coding', defaults.erasure ?? 'off'],
@@ -60,6 +65,7 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
       ]),
     )
     .addOption(new Option('--encryption <state>', 'new buckets encrypt their objects').choices(['on', 'off']))
+    .option('--kms-key <names...>', 'declare names for aws:kms; a name adds no key and no access check')
     .addOption(new Option('--minio-compatible <state>', 'new buckets answer as MinIO does').choices(['on', 'off']))
     .addOption(
       new Option('--virtual-host <state>', 'servers take BUCKET.NAME under their names').choices(['on', 'off']),
@@ -85,6 +91,7 @@ export function addDefaultsCommands(program: Command, surroundings: Surroundings
           minioCompatible: flags.minioCompatible && flags.minioCompatible === 'on',
           virtualHost: flags.virtualHost && flags.virtualHost === 'on',
           erasure: flags.erasure === 'off' ? null : flags.erasure && formatScheme(parseScheme(flags.erasure)),
+          kmsKeys: flags.kmsKey,
           lowerReplicas,
         }
         const hasChange = Object.values(change).some((value) => value !== undefined)

@@ -138,6 +138,8 @@ export const rootSecretKeyVariable = 'HOLDFAST_ROOT_SECRET_KEY'
 export const minioUserVariable = 'MINIO_ROOT_USER'
 export const minioPasswordVariable = 'MINIO_ROOT_PASSWORD'
 export const minioEncryptionVariable = 'MINIO_KMS_AUTO_ENCRYPTION'
+/** It is not among `serverVariables`, because `--systemd` stores those. */
+export const minioKmsVariable = 'MINIO_KMS_SECRET_KEY'
 export const minioRootAccessVariable = 'MINIO_API_ROOT_ACCESS'
 /** Its group is the target's id with a leading underscore, if there is one. */
 export const minioWebhookVariable: RegExp = /^MINIO_NOTIFY_WEBHOOK_(?:ENABLE|ENDPOINT|AUTH_TOKEN)(_.+)?$/

@@ -4,11 +4,12 @@ import { utf8Length } from '../../base/bytes.ts'
 import { limits } from '../../model/limits.ts'
 import { keyBytesMax } from '../../model/names.ts'
 import { attributeLimits, isVersionId } from '../../model/objects/attributes.ts'
+import { declareAdvice, isDeclared } from '../../model/objects/kms.ts'
 import { storageClasses } from '../../model/objects/storage-class.ts'
 import type { Loss } from '../../model/replication/migration.ts'
 import { remoteText } from '../s3/client/document.ts'
 import type { ObjectHead } from '../s3/client/object-head.ts'
-import type { SourceEntry } from './versions.ts'
+import { kmsKeyOf, type SourceEntry } from './versions.ts'
 
 export interface VersionLoss extends Loss {
   readonly versions: number
@@ -46,9 +47,17 @@ function bytesOf(map: Readonly<Record<string, string>> = {}): number {
   return Object.entries(map).reduce((sum, [name, value]) => sum + utf8Length(name) + utf8Length(value), 0)
 }
 
-export function lossesOfHead({ encryption, metadata, headers, missingMetadata, tagCount = 0 }: ObjectHead): Loss[] {
+/** `kmsKeys` are the declared names. */
+export function lossesOfHead(head: ObjectHead, kmsKeys: readonly string[]): Loss[] {
+  const { encryption, metadata, headers, missingMetadata, tagCount = 0 } = head
   const losses: Loss[] = []
-  if (encryption?.startsWith('aws:kms') === true) {
+  const keyId = kmsKeyOf(head)?.keyId
+  if (keyId !== undefined && !isDeclared(keyId, kmsKeys)) {
+    losses.push({
+      what: `versions with the KMS key ${keyId}`,
+      why: `they become SSE-S3: to keep the name, ${declareAdvice(keyId)}`,
+    })
+  } else if (keyId === undefined && encryption?.startsWith('aws:kms') === true) {
     losses.push({ what: 'KMS keys of versions', why: "the cluster's master key takes their place (SSE-S3)" })
   }
   if (bytesOf(metadata) > limits.userMetadataBytesMax || bytesOf(headers) > attributeLimits.headerBytesMax) {

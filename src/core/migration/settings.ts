@@ -2,6 +2,7 @@
 
 import type { BucketChange, BucketConfig, LifecycleRule } from '../../model/objects/bucket-config.ts'
 import { checkBucketChange } from '../../model/objects/check-settings.ts'
+import { kmsNameOf } from '../../model/objects/kms.ts'
 import { ruleAllowing } from '../../model/objects/origins.ts'
 import type { Loss } from '../../model/replication/migration.ts'
 import { type BucketStatement, everyone, parseBucketPolicy } from '../auth/bucket-policy.ts'
@@ -69,6 +70,11 @@ export const unknownOrigins: Loss = {
   why: 'it allows only some, and does not show them to this key, so none is allowed here: add yours with "holdfast bucket cors BUCKET --allow ORIGIN"',
 }
 
+/** Only a notice, because the name is a label, and the objects are encrypted without it. */
+export function lostKmsKey(why: string): Loss {
+  return { what: 'the KMS key of the bucket', why: `it becomes SSE-S3, because ${why}`, isNotice: true }
+}
+
 export const readSettings: readonly BucketSetting[] = [
   ...firstSettings,
   ...(['lifecycle', 'cors', 'tagging', 'acl', 'ownershipControls', 'publicAccessBlock'] as const),
@@ -122,13 +128,15 @@ function keepLock(into: Translation, document: XmlElement): void {
 }
 
 function keepEncryption(into: Translation, document: XmlElement): void {
-  const algorithm = textOf(childOf(childOf(document, 'Rule'), 'ApplyServerSideEncryptionByDefault'), 'SSEAlgorithm')
+  const method = childOf(childOf(document, 'Rule'), 'ApplyServerSideEncryptionByDefault')
+  const [algorithm, keyId] = [textOf(method, 'SSEAlgorithm'), textOf(method, 'KMSMasterKeyID')]
   if (algorithm === undefined) return
   into.keep('default encryption', () => ({ encryption: 'cluster' }))
   if (textOf(childOf(document, 'Rule'), 'BucketKeyEnabled') === 'true')
     into.keep('the bucket key', () => ({ bucketKey: true }))
-  if (algorithm !== 'AES256')
-    into.note('the KMS key of the bucket', "the cluster's master key takes its place (SSE-S3)")
+  if (algorithm === 'aws:kms' && (!keyId || kmsNameOf(keyId) !== undefined))
+    into.keep('the KMS key of the bucket', () => ({ kms: keyId ? { keyId } : {} }))
+  else if (algorithm !== 'AES256') into.losses.push(lostKmsKey('it cannot be kept'))
 }
 
 function keepLifecycle(into: Translation, document: XmlElement): void {

@@ -1,6 +1,7 @@
 /** Compares a version of the source with its copy. */
 
 import type { Checksum, ObjectAttributes } from '../../model/objects/attributes.ts'
+import { type KmsKey, kmsNameOf } from '../../model/objects/kms.ts'
 import { isSameRetention } from '../../model/objects/retention.ts'
 import { storageClassHeader, storageClassOf } from '../../model/objects/storage-class.ts'
 import type { ReplicaVersion } from '../../model/replication/pairing.ts'
@@ -36,6 +37,14 @@ export interface VersionFacts extends Pick<ObjectAttributes, 'headers' | 'tags' 
   readonly metadata: Readonly<Record<string, string>>
   readonly checksum?: Checksum | undefined
   readonly isEncrypted: boolean
+  readonly kms?: KmsKey | undefined
+}
+
+/** Undefined if the version has none, or one whose id Holdfast cannot store. */
+export function kmsKeyOf({ encryption, raw }: ObjectHead): KmsKey | undefined {
+  const keyId = raw['x-amz-server-side-encryption-aws-kms-key-id'] ?? ''
+  if (encryption !== 'aws:kms' || kmsNameOf(keyId) === undefined) return undefined
+  return { keyId, bucketKey: raw['x-amz-server-side-encryption-bucket-key-enabled'] === 'true' }
 }
 
 /** With the storage class and the website redirect, which Holdfast keeps as labels. */

@@ -26,6 +26,7 @@ export const s3Statuses = {
   InvalidChunkSizeError: 403,
   InvalidDigest: 400,
   InvalidEncryptionAlgorithmError: 400,
+  'KMS.NotFoundException': 400,
   InvalidPart: 400,
   InvalidPartNumber: 416,
   InvalidPartOrder: 400,

@@ -33,6 +33,7 @@ const byReason: Readonly<Record<string, Row>> = {
   'no-master-key': ['InvalidRequest'],
   'invalid-tag': ['InvalidTag'],
   'encryption-required': unavailable,
+  'undeclared-kms-key': ['KMS.NotFoundException'],
   'key-required': ['InvalidRequest', 'The object was stored with a customer key. The request must provide that key.'],
   'wrong-key': ['InvalidRequest', 'The provided encryption key is not the one with which the object was stored.'],
 }

@@ -10,6 +10,7 @@ import {
   rootAccessKeyVariable,
   rootSecretKeyVariable,
   minioEncryptionVariable,
+  minioKmsVariable,
   minioPasswordVariable,
   minioRootAccessVariable,
   minioUserVariable,
@@ -18,6 +19,7 @@ import { checkAccessKeyId, checkSecret, secretLengthMin } from '../../model/acce
 import type { Credentials } from '../../model/access/security.ts'
 import { asStoreError, type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
+import { isDeclared, kmsNameOf } from '../../model/objects/kms.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
@@ -27,6 +29,8 @@ import { applyWebhook, readWebhooks, type WebhookPreset } from './setup/minio-we
 import type { SavedState } from '../../server/start/saved-state.ts'
 
 const retryMs = 500
+/** After this time the start goes on, and the name of the KMS key is declared later. */
+const kmsWaitMs = 10_000
 const unansweredCodes: readonly ErrorCode[] = ['NO_QUORUM', 'NOT_LEADER', 'UNAVAILABLE', 'TIMEOUT']
 
 export interface Presets {
@@ -37,6 +41,8 @@ export interface Presets {
   readonly forbidsMinioKey?: true
   /** New buckets get default encryption. */
   readonly encrypts?: true
+  /** The name in MinIO's static key. The key itself is not used. */
+  readonly kmsKey?: string
   readonly buckets: readonly string[]
   readonly webhooks?: readonly WebhookPreset[]
   readonly warnings: readonly string[]
@@ -93,6 +99,21 @@ function minioKeyOf(environment: Environment, isInit: boolean, warnings: string[
   }
 }
 
+/** A fault never stops a start, because release 0.6 ignored the variable. */
+function kmsKeyOf(environment: Environment, warnings: string[]): string | undefined {
+  try {
+    const value = minioValueOf(environment, minioKmsVariable, () => undefined)
+    if (value === undefined) return undefined
+    const name = /^([^:]*):[^:]*$/.exec(value)?.[1]
+    if (name !== undefined && kmsNameOf(name) !== undefined) return name
+    warnings.push(`${minioKmsVariable} is ignored: write NAME:KEY, with a name of letters, digits and _./-`)
+  } catch {
+    // The error would repeat the path, which may be the key.
+    warnings.push(`${minioKmsVariable}_FILE is ignored: the file cannot be read`)
+  }
+  return undefined
+}
+
 /** Throws USAGE. `isInit`: this start creates the cluster. */
 export function readPresets(environment: Environment, isInit = true): Presets {
   const warnings: string[] = []
@@ -113,9 +134,11 @@ export function readPresets(environment: Environment, isInit = true): Presets {
     warnings.push(`${variable} is short and can be guessed: use at least ${secretLengthMin} random characters`)
   }
   const webhooks = readWebhooks(environment, warnings)
+  const kmsKey = kmsKeyOf(environment, warnings)
   return {
     rootKey,
     ...(webhooks.length > 0 && { webhooks }),
+    ...(kmsKey !== undefined && { kmsKey }),
     ...(rootKey !== ownKey && { isMinioKey: true }),
     ...(forbidsMinioKey && { forbidsMinioKey }),
     ...(wantsEncryption(environment) && { encrypts: true }),
@@ -162,6 +185,16 @@ async function encryptAndClose(store: Store, signal: AbortSignal): Promise<void>
   }
 }
 
+async function declareAndClose(store: Store, name: string, signal: AbortSignal): Promise<void> {
+  const limits = { timeoutMs: 10_000, adaptiveTimeout: true, signal }
+  try {
+    if (!isDeclared(name, (await store.admin.defaults.get(limits)).kmsKeys))
+      await store.admin.defaults.set({ kmsKeys: [name] }, limits)
+  } finally {
+    await store.close()
+  }
+}
+
 /** Waits for a cluster that does not answer yet. Any other failure is reported, and the next start tries again. */
 async function untilAnswered(
   variable: string,
@@ -182,14 +215,19 @@ async function untilAnswered(
   }
 }
 
-/** Turns on the preset encryption, and then creates the preset buckets that no earlier start has created. */
+/** Declares the preset KMS key, turns on the preset encryption, and then creates the preset buckets that no earlier start has created. */
 export async function createBuckets(
-  { buckets, encrypts }: Pick<Presets, 'buckets' | 'encrypts'>,
+  { buckets, encrypts, kmsKey }: Pick<Presets, 'buckets' | 'encrypts' | 'kmsKey'>,
   open: () => Promise<Store>,
   state: SavedState,
   say: (line: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
+  if (kmsKey !== undefined) {
+    const declare = async (): Promise<void> => declareAndClose(await open(), kmsKey, signal)
+    const waited = sleep(kmsWaitMs, undefined, { signal, ref: false }).catch(() => undefined)
+    await Promise.race([untilAnswered(minioKmsVariable, declare, say, signal), waited])
+  }
   if (encrypts)
     await untilAnswered(minioEncryptionVariable, async () => encryptAndClose(await open(), signal), say, signal)
   const create = async (): Promise<void> => {

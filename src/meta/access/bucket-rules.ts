@@ -16,6 +16,7 @@ const settingActions: Readonly<Record<SettingName, readonly [S3Action, S3Action,
   versioning: ['s3:GetBucketVersioning', 's3:PutBucketVersioning'],
   objectLock: ['s3:GetBucketObjectLockConfiguration', 's3:PutBucketObjectLockConfiguration'],
   encryption: ['s3:GetEncryptionConfiguration', 's3:PutEncryptionConfiguration'],
+  kms: ['s3:GetEncryptionConfiguration', 's3:PutEncryptionConfiguration'],
   bucketKey: ['s3:GetEncryptionConfiguration', 's3:PutEncryptionConfiguration'],
   policy: ['s3:GetBucketPolicy', 's3:PutBucketPolicy', 's3:DeleteBucketPolicy'],
   acl: ['s3:GetBucketAcl', 's3:PutBucketAcl'],
@@ -118,6 +119,7 @@ export function hideSettings(
   if (hidden.length === 0) return reply
   const config = JSON.parse(reply.config ?? '{}') as Record<string, unknown>
   for (const setting of hidden) config[setting] = undefined
-  // `encryption` stands for both, so that older clients get only names that they know.
-  return { ...reply, config: JSON.stringify(config), hidden: hidden.filter((setting) => setting !== 'bucketKey') }
+  // `encryption` stands for all three, so that older clients get only names that they know.
+  const named = hidden.filter((setting) => setting !== 'bucketKey' && setting !== 'kms')
+  return { ...reply, config: JSON.stringify(config), hidden: named }
 }

@@ -13,7 +13,7 @@ import { pairingKey, pairingRecord } from '../../core/meta/schema/pairing-record
 import type { ClusterAction, MetaPermission } from '../../model/access/actions.ts'
 import { peerIpOf } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
-import { formatChunkId } from '../../model/ids.ts'
+import { formatChunkId, isHexId } from '../../model/ids.ts'
 import { isVersionId } from '../../model/objects/attributes.ts'
 import type { DocumentName } from '../../model/objects/bucket-config.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
@@ -36,7 +36,9 @@ import { Freshness } from './freshness.ts'
 import { anonymous, ownerOf, type Principal } from './principal.ts'
 import { asGateway, denial, type Need, onCluster, type Rights, type SharedRights } from './rights.ts'
 import { isStoredSuccess } from '../../core/meta/schema/replies.ts'
+import { uploadKeys, uploadRecord } from '../../core/meta/schema/upload-records.ts'
 import { findKept } from '../../core/meta/undo/read.ts'
+import { bucketKmsKey } from '../keys/kms-labels.ts'
 
 /** Calls that may wait for a barrier. Callers without a valid credential have their own, smaller share. */
 const waitingMax = { identified: 4_096, unknown: 256 }
@@ -335,6 +337,13 @@ export class ConnectionGuard {
 function sharedRightsOf(points: GuardDeps['machine']['points']): SharedRights {
   return {
     bucketRules: (bucket) => points.bucketRules(bucket),
+    kmsKeyOf: (bucket) => bucketKmsKey(points, bucket),
+    encryptionOfUpload: (name, key, id) => {
+      const number = isHexId(id) ? points.bucket(name)?.number : undefined
+      if (number === undefined) return undefined
+      const upload = points.records.get(uploadKeys.upload(number, key, id), uploadRecord)
+      return (upload ?? points.version(number, key, '')?.object)?.attributes?.encryption
+    },
     userOfKey: (id) => points.accessKey(id)?.user,
     kindOfJob: (number) => readJobTable(points.records).jobs.find((job) => job.number === number)?.of,
     isBucketWriter: (user) => points.isBucketWriter(user),

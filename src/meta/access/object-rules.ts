@@ -73,7 +73,8 @@ export function putNeeds(
   const further = attributes ? attributeActions(attributes, false) : []
   const actions: S3Action[] = ['s3:PutObject', ...further.filter((one) => !isPrivate || one !== 's3:PutObjectAcl')]
   if (target.imported) actions.push('s3:ReplicateObject')
-  const context = attributes ? { ...attributeContext(attributes, nowMs), ...more } : more
+  const ofBucket = () => rights?.shared.kmsKeyOf(target.bucket)
+  const context = attributes ? { ...attributeContext(attributes, nowMs, ofBucket), ...more } : more
   const effect = {
     aliases: acl && aclAliases(acl, owners),
     actions: target.imported && attributes?.tags ? ['s3:ReplicateTags'] : [],

@@ -31,7 +31,8 @@ import type { ClusterAction, S3Action } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
-import type { Owner } from '../../model/objects/attributes.ts'
+import type { Owner, StoredEncryption } from '../../model/objects/attributes.ts'
+import type { KmsKey } from '../../model/objects/kms.ts'
 import { isBarred, type NodePrincipal, type UserPrincipal } from './principal.ts'
 import { isKeptId } from '../../model/objects/undo.ts'
 
@@ -120,6 +121,9 @@ export interface SharedRights {
   /** True if the version exists, and is a delete marker or not the current one. */
   isOldVersion(bucket: string, key: string, versionId: string): boolean
   settingsInForce(bucket: string): SettingsInForce
+  kmsKeyOf(bucket: string): KmsKey | undefined
+  /** Of the open upload, or else of the key's object, which a repeated completion has made. */
+  encryptionOfUpload(bucket: string, key: string, id: string): StoredEncryption | undefined
   userOfKey(id: string): string | undefined
   kindOfJob(number: number): string | undefined
 }

@@ -1,17 +1,30 @@
 /** The rules of the calls on multipart uploads and on the parts of objects. The actions are those that S3 asks for. */
 
 import { preparesObject } from '../../core/auth/decide.ts'
+import type { Context } from '../../core/auth/request.ts'
 import type { S3Action } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
+import { attributesToWire } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { withholdRights } from '../replica/access-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
 import { creationContext, objectNeed, putNeeds, toSee, versionListNeeds } from './object-rules.ts'
 import type { Need, Rights } from './rights.ts'
+import { attributeContext } from './write-context.ts'
 
 function onUpload(action: S3Action, upload: holdfast.v1.UploadName | null): Need {
   return objectNeed(action, upload?.bucket ?? '', upload?.key ?? '')
+}
+
+/** Only the first call states the encryption, so a policy that demands it must find it in the upload. */
+function writeNeed(upload: holdfast.v1.UploadName | null, step: Context, nowMs: number, rights?: Rights): Need {
+  const need = onUpload('s3:PutObject', upload)
+  const encryption = upload && rights?.shared.encryptionOfUpload(upload.bucket, upload.key, upload.uploadId)
+  return {
+    ...need,
+    context: encryption ? { ...attributeContext(attributesToWire({ encryption }), nowMs), ...step } : step,
+  }
 }
 
 /** Only the handle of an opened object names a composite manifest. */
@@ -31,16 +44,20 @@ export const uploadRules = {
   },
   // The reply holds the key that a writer of parts needs.
   getUpload: {
-    needs: (upload: holdfast.v1.UploadName): Need[] => [
-      { ...onUpload('s3:PutObject', upload), context: preparesObject },
+    needs: (upload: holdfast.v1.UploadName, nowMs: number, rights?: Rights): Need[] => [
+      writeNeed(upload, preparesObject, nowMs, rights),
     ],
   },
   listParts: {
     needs: ({ upload }: holdfast.v1.ListPartsRequest): Need[] => [onUpload('s3:ListMultipartUploadParts', upload)],
   },
   completeUpload: {
-    needs: ({ upload, ifAbsent, ifMatch, ifS3Match, imported }: holdfast.v1.CompleteUploadRequest): Need[] => {
-      const write = { ...onUpload('s3:PutObject', upload), context: creationContext({ ifAbsent, ifMatch, ifS3Match }) }
+    needs: (
+      { upload, ifAbsent, ifMatch, ifS3Match, imported }: holdfast.v1.CompleteUploadRequest,
+      nowMs: number,
+      rights?: Rights,
+    ): Need[] => {
+      const write = writeNeed(upload, creationContext({ ifAbsent, ifMatch, ifS3Match }), nowMs, rights)
       const needs: Need[] = imported ? [write, { ...write, action: 's3:ReplicateObject' }] : [write]
       return upload && (ifMatch || ifS3Match) ? [...needs, toSee(upload.bucket, upload.key)] : needs
     },

@@ -14,6 +14,7 @@ import { checkBucketName, checkKey } from '../../model/names.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
 import { mergeVersion } from '../../model/replication/pairing.ts'
 import { stampsOf } from '../../model/replication/stamps.ts'
+import { kmsToWire } from '../../wire/attributes.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Caller } from '../rpc/callers.ts'
@@ -142,6 +143,7 @@ function entryOf(
     etag: isMarker ? '' : toHex(object.etag),
     s3Etag: isMarker ? '' : s3EtagOf(object),
     isEncrypted: object.attributes?.encryption !== undefined,
+    ...(object.attributes?.encryption?.kms && { kms: kmsToWire(object.attributes.encryption.kms) }),
     parts: object.attributes?.parts ?? 0,
     modifiedMs: object.modifiedMs,
     ...(hasStamps && { stamps: stampsOf(object) }),

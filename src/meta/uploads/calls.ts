@@ -15,6 +15,7 @@ import { toCompleteUpload, toCreateUpload, toUploadName } from './requests.ts'
 import { withSourceIps } from '../feed/source-ips.ts'
 import { keyRingOf } from '../keys/ring.ts'
 import { watchWrite } from '../alerts/mass-delete/calls.ts'
+import { settleKmsKey } from '../keys/kms-labels.ts'
 
 export type UploadCall =
   | 'createUpload'
@@ -50,6 +51,7 @@ export function createUploadCalls(
   return {
     createUpload: async (request, ticket, caller) => {
       if (request.imported) await withNearVersion(queries, request, request.imported)
+      settleKmsKey(deps, request)
       wrapClusterKey(ring, request.attributes?.encryption)
       const writer = writerOf(deps, request.attributes, caller)
       const given = withWriter(toCreateUpload(request, env.clock.wallMs(), caller), writer)

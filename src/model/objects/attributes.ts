@@ -1,5 +1,7 @@
 /** What an object has besides its bytes and user metadata. All of it needs cluster version 3. */
 
+import type { KmsKey } from './kms.ts'
+
 /** The cluster version that adds versions, multipart uploads, object attributes and bucket configurations. */
 export const s3Version = 3
 
@@ -132,6 +134,8 @@ export interface StoredEncryption {
   readonly plainSize: number
   /** What a reader needs to get the object's key. The store does not interpret it. */
   readonly data: Uint8Array
+  /** Only with `cluster`. Needs `kmsVersion`. */
+  readonly kms?: KmsKey | undefined
 }
 
 /** All attributes that the store keeps with a version. */

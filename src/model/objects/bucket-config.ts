@@ -81,7 +81,12 @@ export interface BucketConfig {
   readonly objectLock?: ObjectLockConfig
   /** New objects are encrypted under the cluster's master key, unless their writer brings a key. */
   readonly encryption?: 'cluster'
-  /** S3's `BucketKeyEnabled`. It is only stored and returned, because it applies to KMS alone. Needs `bucketKeyVersion`. */
+  /**
+   * S3 shows that encryption as `aws:kms`, with this declared key or `default`. Setting it turns `encryption` on, and a
+   * change of `encryption` alone removes it. Needs `kmsVersion`.
+   */
+  readonly kms?: { readonly keyId?: string | undefined }
+  /** S3's `BucketKeyEnabled`. It is only stored and returned. Needs `bucketKeyVersion`. */
   readonly bucketKey?: true
   readonly lifecycle?: readonly LifecycleRule[]
   /** A bucket policy, as JSON text. */
@@ -128,5 +133,6 @@ export const settingNames = [
   'notifications',
   'bucketKey',
   'minioCompatible',
+  'kms',
 ] as const
 export type SettingName = (typeof settingNames)[number]

@@ -25,6 +25,7 @@ import {
   type SettingName,
   settingNames,
 } from './bucket-config.ts'
+import { kmsIdRule, kmsNameOf } from './kms.ts'
 
 /** The limits of Amazon S3, except for `settingsBytesMax`. */
 export const bucketLimits = {
@@ -225,10 +226,15 @@ const onlyTrue: Check = (value, place) => {
   if (value !== true) invalid(place, 'use true, or null to remove it')
 }
 
+const kmsId: Check = (value, place) => {
+  if (typeof value !== 'string' || kmsNameOf(value) === undefined) invalid(place, `expected ${kmsIdRule}`)
+}
+
 const settings: Readonly<Record<SettingName, Check>> = {
   versioning: oneOf(['Enabled', 'Suspended']),
   objectLock: object({}, { defaultRetention }),
   encryption: oneOf(['cluster']),
+  kms: object({}, { keyId: kmsId }),
   bucketKey: onlyTrue,
   minioCompatible: onlyTrue,
   policy: (value, place) => {
@@ -260,6 +266,8 @@ export function checkBucketChange(change: unknown): asserts change is BucketChan
     if (name === undefined) invalid(`setting ${quote(given)}`, `use ${settingNames.join(', ')}`)
     if (value !== null) settings[name](value, name)
   }
+  const { kms, encryption } = change as BucketChange
+  if (kms && encryption === null) invalid('kms', 'it needs encryption, so turn off both or neither')
   const { settingsBytesMax: max } = bucketLimits
   if (utf8Length(JSON.stringify(change)) > max) invalid('the configuration', `use at most ${max} bytes`)
 }

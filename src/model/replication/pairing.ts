@@ -2,6 +2,7 @@
 
 import type { Side } from './sequence.ts'
 import type { FieldStamps } from './stamps.ts'
+import type { KmsKey } from '../objects/kms.ts'
 
 /** From this cluster version on, fields merge separately, and a bucket's settings also apply to its copies. */
 export const mergeVersion = 4
@@ -82,6 +83,8 @@ export interface ReplicaVersion {
   readonly etag: string
   readonly s3Etag: string
   readonly isEncrypted: boolean
+  /** An import loses it if the cluster has not declared its name. */
+  readonly kms?: KmsKey | undefined
   readonly modifiedMs: number
   /** The number of parts, if a multipart upload made it. Its native etag then comes from the upload's id. */
   readonly parts?: number | undefined

@@ -27,6 +27,8 @@ export interface Verified {
   readonly compared: number
   readonly bytes: number
   readonly differences: number
+  /** The copies that are stored as SSE-S3, because their cluster lacked the name of the KMS key. Absent if there is none. */
+  readonly withoutKmsKey?: number
 }
 
 function isRunning(job: Job): boolean {
@@ -73,6 +75,13 @@ async function expiredAt({ store, bucket }: Site, signal: AbortSignal): Promise<
   return ({ key, sequence }) => sequence <= expiredTo && prefixes.some((prefix) => key.startsWith(prefix))
 }
 
+/** In a two-way rule, either side may hold the copy. */
+function hasLostKmsKey({ source, destination }: Comparison, twoWay: boolean): boolean {
+  const lacks = (one?: ReplicaVersion, other?: ReplicaVersion): boolean =>
+    one?.kms !== undefined && other?.kms === undefined
+  return lacks(source, destination) || (twoWay && lacks(destination, source))
+}
+
 export async function verifyRule(
   operator: Operator,
   job: Job,
@@ -80,10 +89,11 @@ export async function verifyRule(
   onDifference: (difference: Difference) => void,
 ): Promise<Verified> {
   const { signal } = operator
-  const { prefix, deletes } = specOf(job)
+  const { prefix, deletes, twoWay } = specOf(job)
   const { direction } = stateOf(job)
   const [source, destination] = [sources[direction], sources[opposite(direction)]]
   const totals = { compared: 0, bytes: 0, differences: 0 }
+  let withoutKmsKey = 0
   const suspects: (Difference & Pick<Comparison, 'source' | 'destination'>)[] = []
   const confirm = async (): Promise<void> => {
     if (suspects.length === 0) return
@@ -106,12 +116,13 @@ export async function verifyRule(
     const { key, versionId, size, isDeleteMarker } = comparison.source ?? comparison.destination
     totals.compared++
     totals.bytes += size
+    if (comparison.kind === 'equal' && hasLostKmsKey(comparison, twoWay)) withoutKmsKey++
     const isWanted = !deletes && (comparison.kind === 'extra' || isDeleteMarker)
     if (comparison.kind === 'equal' || isWanted) continue
     if (suspects.push({ ...comparison, kind: comparison.kind, key, versionId }) === batchMax) await confirm()
   }
   await confirm()
-  return totals
+  return withoutKmsKey === 0 ? totals : { ...totals, withoutKmsKey }
 }
 
 /** Has the replicator make the destination equal to the source, and waits for it. */

@@ -3,6 +3,7 @@
 import {
   firstChange,
   firstSettings,
+  lostKmsKey,
   readSettings,
   type Translated,
   translateSettings,
@@ -16,6 +17,10 @@ import type { Source } from './source.ts'
 export interface Refused {
   readonly name: string
   readonly why: string
+}
+
+export function lossOfRefused({ name, why }: Refused): Loss {
+  return name === 'kms' ? lostKmsKey(why) : { what: `the setting ${name}`, why }
 }
 
 /** The settings of a bucket that holds an off-site copy are for the copy. Its expiry would delete the restored objects. */
@@ -87,6 +92,7 @@ export async function applyEach(
   // If a setting fails, the migration goes on, and a default retention would lock what it copies.
   const order = [
     'encryption',
+    'kms',
     'bucketKey',
     'ownership',
     'minioCompatible',

@@ -6,7 +6,13 @@
 
 import type { BucketCount, SourceReport } from '../../core/migration/evidence.ts'
 import type { SourceSettings } from '../../core/migration/settings.ts'
-import { isSameEntry, type SourceEntry, storedHeadersOf, type VersionFacts } from '../../core/migration/versions.ts'
+import {
+  kmsKeyOf,
+  isSameEntry,
+  type SourceEntry,
+  storedHeadersOf,
+  type VersionFacts,
+} from '../../core/migration/versions.ts'
 import { S3Failure } from '../../core/s3/client/failure.ts'
 import type { ListedVersion } from '../../core/s3/client/listing.ts'
 import type { ObjectHead } from '../../core/s3/client/object-head.ts'
@@ -314,6 +320,8 @@ export class Source {
       // A rule sends no checksum, so that of a copy is the store's own.
       checksum: origin === undefined ? head.checksum : undefined,
       isEncrypted: origin?.isEncrypted ?? head.encryption !== undefined,
+      // The key of an off-site copy is the store's own.
+      kms: origin === undefined ? kmsKeyOf(head) : undefined,
       tags: origin?.tags ?? ((head.tagCount ?? 0) > 0 ? await this.#countedTags(entry) : undefined),
     }
   }

@@ -1,12 +1,17 @@
 /** The public types for object attributes, versions and encryption. They need cluster version 3. */
 
 import type { AclGrant, Digests, ObjectAttributes, Owner, Retention, Tags } from '../../model/objects/attributes.ts'
+import type { KmsKey } from '../../model/objects/kms.ts'
 import type { CallLimits } from './call-limits.ts'
 
 export type * from '../../model/objects/attributes.ts'
+export type { KmsKey }
 
-/** `cluster`: under the cluster's master key. Or under a 32-byte key of the caller, which the cluster never stores. */
-export type Encryption = 'cluster' | { readonly customerKey: Uint8Array }
+/**
+ * `cluster`: under the cluster's master key. `kms`: the same, with a declared name that S3 shows; it needs cluster version 7.
+ * `customerKey`: under a 32-byte key of the caller, which the cluster never stores.
+ */
+export type Encryption = 'cluster' | { readonly kms: KmsKey } | { readonly customerKey: Uint8Array }
 
 /** Options of a put or a copy. */
 export interface AttributeOptions extends ObjectAttributes {
@@ -35,6 +40,8 @@ export interface VersionFacts {
   /** Undefined in a bucket that never had versioning. */
   readonly versionId?: string | undefined
   readonly encryption?: 'cluster' | 'customer' | undefined
+  /** Present if S3 shows the encryption as `aws:kms`. */
+  readonly kms?: KmsKey | undefined
 }
 
 /** An object's record, without its chunks. Sizes are those of the plain text. */
@@ -50,6 +57,8 @@ export interface ObjectHead extends ObjectAttributes, Digests {
   readonly contentType: string
   readonly metadata: Readonly<Record<string, string>>
   readonly encryption?: 'cluster' | 'customer' | undefined
+  /** Present if S3 shows the encryption as `aws:kms`. */
+  readonly kms?: KmsKey | undefined
   /** The number of parts, if a multipart upload made the object. */
   readonly parts?: number | undefined
 }

@@ -29,7 +29,7 @@ export interface CreateUploadOptions
 
 export interface UploadEntry
   extends UploadName,
-    Pick<ObjectHead, 'owner' | 'encryption'>,
+    Pick<ObjectHead, 'owner' | 'encryption' | 'kms'>,
     Pick<PageEntry, 'storageClass'> {
   readonly createdMs: number
   readonly checksum?: CreateUploadOptions['checksum']

@@ -6,6 +6,7 @@
 import { dataKeyBytes } from '../../core/object/encryption.ts'
 import { StoreError } from '../../model/errors.ts'
 import { aclGroups, aclPermissions, checksumAlgorithms, retentionModes } from '../../model/objects/attributes.ts'
+import { checkKmsId } from '../../model/objects/kms.ts'
 import type { AttributeOptions, DigestOptions, Digests, Owner } from '../api/object-types.ts'
 import { checkRecord, checkText, checkWholeNumber } from '../call/shapes.ts'
 
@@ -70,8 +71,14 @@ export function checkAttributes({
   if (legalHold !== undefined && typeof legalHold !== 'boolean') refuse('legalHold is not a boolean')
   if (encryption === undefined || encryption === 'cluster') return
   if (typeof encryption !== 'object' || encryption === null)
-    refuse('encryption is neither "cluster" nor { customerKey }')
-  checkCustomerKey(encryption.customerKey)
+    refuse('encryption is neither "cluster" nor { customerKey } nor { kms }')
+  if (!('kms' in encryption)) return checkCustomerKey(encryption.customerKey)
+  if ('customerKey' in encryption) refuse('a KMS key cannot be combined with a customer key')
+  checkRecord(encryption.kms, 'kms')
+  const { keyId, bucketKey = false } = encryption.kms
+  checkText(keyId, 'kms.keyId')
+  checkKmsId(keyId)
+  if (typeof bucketKey !== 'boolean') refuse('kms.bucketKey is not a boolean')
 }
 
 export function checkDigestOptions({ md5, digests }: DigestOptions): void {

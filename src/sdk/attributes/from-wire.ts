@@ -10,6 +10,7 @@ import {
   retentionModes,
 } from '../../model/objects/attributes.ts'
 import { storageClassOf } from '../../model/objects/storage-class.ts'
+import { kmsFromWire } from '../../wire/attributes.ts'
 import { nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { AclGrant, Checksum, ObjectHead, Owner, PageEntry, VersionFacts } from '../api/object-types.ts'
@@ -42,6 +43,13 @@ export function encryptionKindOf(encryption: Maybe<holdfast.v1.ObjectEncryption>
   return encryption ? nameOf(encryption.kind, encryptionKinds, 'kind') : undefined
 }
 
+/** To spread into a result, which has no `kms` if the message has none. */
+export function withKms(
+  message: Maybe<Pick<holdfast.v1.ObjectEncryption, 'kms'>>,
+): Pick<ObjectHead, 'kms'> | undefined {
+  return message?.kms ? { kms: kmsFromWire(message.kms) } : undefined
+}
+
 function s3EtagOf({ attributes, etag, size }: Entry): string {
   return attributes?.s3Etag || nativeS3Etag(etag, size)
 }
@@ -52,7 +60,7 @@ export function factsOf(entry: Entry): VersionFacts {
   if (entry.versionId) facts.versionId = entry.versionId
   const encryption = encryptionKindOf(entry.attributes?.encryption)
   if (encryption !== undefined) facts.encryption = encryption
-  return facts
+  return Object.assign(facts, withKms(entry.attributes?.encryption))
 }
 
 export function pageEntryOf(entry: Entry): PageEntry {
@@ -93,5 +101,6 @@ export function headOf(entry: Entry, bucket: string): ObjectHead {
     checksum: checksumOf(entry.attributes),
     encryption: encryptionKindOf(encryption),
     parts: parts || undefined,
+    ...withKms(encryption),
   }
 }

@@ -5,6 +5,7 @@ import { codedWritesVersion, parseScheme } from '../../model/erasure/scheme.ts'
 import { StoreError } from '../../model/errors.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import { bucketDefaultsVersion, objectOwnerships } from '../../model/objects/bucket-config.ts'
+import { checkKmsId, isDeclared, kmsVersion } from '../../model/objects/kms.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { within } from '../call/scope.ts'
@@ -20,6 +21,7 @@ const choices: Readonly<Record<keyof DefaultsChange, readonly unknown[]>> = {
   virtualHost: [true, false],
   lowerReplicas: [true, false],
   erasure: [null],
+  kmsKeys: [],
 }
 
 function checkChange(change: unknown): void {
@@ -32,6 +34,11 @@ function checkChange(change: unknown): void {
     const allowed = Object.entries(choices).find(([known]) => known === name)?.[1]
     if (allowed === undefined) return fail(`the change names an unknown default: use ${names}`)
     if (value === undefined || allowed.includes(value)) continue
+    if (name === 'kmsKeys') {
+      if (!Array.isArray(value) || value.some((id) => typeof id !== 'string')) fail('kmsKeys must be a list of texts')
+      for (const id of value as string[]) checkKmsId(id)
+      continue
+    }
     if (name !== 'erasure') fail(`${name} must be one of ${allowed.map(String).join(', ')}`)
     checkText(value, 'the scheme')
     parseScheme(value as string)
@@ -46,6 +53,8 @@ function defaultsOf({
   virtualHost,
   undoMs,
   erasure,
+  kmsKeys,
+  undeclaredKmsKeys,
 }: holdfast.v1.DefaultsReply): ClusterDefaults {
   return {
     replicas: replicaLimit === noReplicaLimit ? 'fixed' : 'grow',
@@ -56,6 +65,8 @@ function defaultsOf({
     virtualHost,
     undoMs,
     erasure: erasure || null,
+    kmsKeys,
+    undeclaredKmsKeys,
   }
 }
 
@@ -68,7 +79,14 @@ function switchOf(value: boolean | undefined): string {
 export function defaultsRequest(change: DefaultsChange): holdfast.v1.SetDefaultsRequest.$Properties {
   const { replicas = '', objectOwnership = '', lowerReplicas = false, erasure = '' } = change
   const switches = Object.fromEntries(switchNames.map((name) => [name, switchOf(change[name])]))
-  return { replicas, objectOwnership: objectOwnership ?? 'none', lowerReplicas, erasure: erasure ?? 'off', ...switches }
+  return {
+    replicas,
+    objectOwnership: objectOwnership ?? 'none',
+    lowerReplicas,
+    erasure: erasure ?? 'off',
+    ...switches,
+    kmsKeys: [...(change.kmsKeys ?? [])],
+  }
 }
 
 export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsAdmin {
@@ -84,12 +102,11 @@ export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsA
         const defaults = defaultsOf(reply)
         // An older leader ignores these fields.
         const lacksScheme = Boolean(change.erasure) && defaults.erasure === null
-        if (lacksScheme || switchNames.some((name) => change[name] && !defaults[name])) {
+        const lacksNames = change.kmsKeys?.some((id) => !isDeclared(id, defaults.kmsKeys)) === true
+        const needed = lacksNames ? kmsVersion : lacksScheme ? codedWritesVersion : bucketDefaultsVersion
+        if (lacksScheme || lacksNames || switchNames.some((name) => change[name] && !defaults[name])) {
           const advice = 'upgrade all nodes, then run "holdfast upgrade"'
-          throw new StoreError(
-            'INCOMPATIBLE_VERSION',
-            `these defaults need cluster version ${lacksScheme ? codedWritesVersion : bucketDefaultsVersion}: ${advice}`,
-          )
+          throw new StoreError('INCOMPATIBLE_VERSION', `these defaults need cluster version ${needed}: ${advice}`)
         }
         return change.erasure ? { ...defaults, warnings: reply.warnings } : defaults
       }),

@@ -20,6 +20,10 @@ export interface ClusterDefaults {
   readonly undoMs: number
   /** `K+M`: new buckets get this erasure coding policy, without a delay. */
   readonly erasure: string | null
+  /** The declared names for `aws:kms`, sorted. `default` needs no declaration. */
+  readonly kmsKeys: readonly string[]
+  /** Up to 16 names that versions from other stores had. Those versions are stored as SSE-S3. */
+  readonly undeclaredKmsKeys: readonly string[]
 }
 
 export interface ChangedDefaults extends ClusterDefaults {
@@ -39,6 +43,8 @@ export interface DefaultsChange {
   readonly virtualHost?: boolean | undefined
   /** `K+M`, which the cluster must be able to hold. Needs cluster version 7. Null: new buckets get no policy. */
   readonly erasure?: string | null | undefined
+  /** Declares these names for `aws:kms`, or those in these aliases and ARNs. No name is removed. Needs cluster version 7. */
+  readonly kmsKeys?: readonly string[] | undefined
   /** Lowers the replicas of new data to the number of disks that were not removed. Stored data keeps its target. */
   readonly lowerReplicas?: boolean | undefined
 }

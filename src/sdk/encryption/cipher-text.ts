@@ -1,6 +1,7 @@
 /** Puts whose bodies are encrypted already, so that an import needs no customer key. */
 
 import { encryptedLength } from '../../core/object/encrypted-size.ts'
+import { kmsToWire } from '../../wire/attributes.ts'
 import type { ImportedObject } from '../api/replication/replica-types.ts'
 import type { WireEncryption } from '../attributes/to-wire.ts'
 
@@ -13,10 +14,13 @@ export interface CipherPut {
 }
 
 /** To be spread into a put of `plainSize` bytes. */
-export function cipherPut({ cipherText }: ImportedObject, plainSize: number): CipherPut | undefined {
+export function cipherPut({ cipherText, version: { kms } }: ImportedObject, plainSize: number): CipherPut | undefined {
   if (cipherText === undefined) return undefined
   const { kind, data } = cipherText
-  return { size: encryptedLength(plainSize), [cipherField]: { kind, data, plainSize } }
+  return {
+    size: encryptedLength(plainSize),
+    [cipherField]: { kind, data, plainSize, ...(kms && { kms: kmsToWire(kms) }) },
+  }
 }
 
 export function cipherOf(put: CipherPut): WireEncryption | undefined {

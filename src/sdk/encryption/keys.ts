@@ -7,8 +7,9 @@ import { dataKeyBytes, unwrapKey, wrapKey } from '../../core/object/encryption.t
 import { StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
+import { kmsToWire } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import type { Encryption } from '../api/object-types.ts'
+import type { Encryption, KmsKey } from '../api/object-types.ts'
 import { checkCustomerKey } from '../attributes/check.ts'
 import { encryptionKindOf } from '../attributes/from-wire.ts'
 import type { WireEncryption } from '../attributes/to-wire.ts'
@@ -16,9 +17,12 @@ import type { WireEncryption } from '../attributes/to-wire.ts'
 type KeyEnv = Pick<Env, 'crypto' | 'entropy'>
 type Stored = holdfast.v1.ObjectEncryption | null | undefined
 
+/** `default`: the writer named none, and the bucket demands encryption. Meta then adds the bucket's KMS key. */
+export type ChosenEncryption = Encryption | 'default'
+
 /** A data key, and whose key wraps it. */
 export interface Secret {
-  readonly encryption: Encryption
+  readonly encryption: ChosenEncryption
   readonly dataKey: Uint8Array
 }
 
@@ -31,14 +35,24 @@ export function newDataKey({ entropy }: KeyEnv): Uint8Array {
   return entropy.bytes(dataKeyBytes)
 }
 
+export function clusterEncryption(kms: KmsKey | undefined): Encryption {
+  return kms === undefined ? 'cluster' : { kms }
+}
+
+export function namesKmsKey(encryption: Encryption | undefined): boolean {
+  return typeof encryption === 'object' && 'kms' in encryption
+}
+
 /** What a put, a copy or a new upload tells meta about its encryption. */
 export function wireEncryption(
   env: KeyEnv,
-  encryption: Encryption,
+  encryption: ChosenEncryption,
   dataKey: Uint8Array,
   plainSize = 0,
 ): WireEncryption {
   if (encryption === 'cluster') return { kind: 'cluster', plainSize, data: dataKey }
+  if (encryption === 'default') return { kind: 'cluster', plainSize, data: dataKey, isDefault: true }
+  if ('kms' in encryption) return { kind: 'cluster', plainSize, data: dataKey, kms: kmsToWire(encryption.kms) }
   return { kind: 'customer', plainSize, data: wrapKey(cryptoOf(env), 'customer', encryption.customerKey, dataKey) }
 }
 

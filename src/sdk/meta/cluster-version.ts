@@ -5,31 +5,42 @@
 
 import { asStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
+import { kmsVersion } from '../../model/objects/kms.ts'
 import type { MetaCaller, MetaCallOptions } from './calls.ts'
 
 export type Call = Pick<MetaCallOptions<'whoAmI'>, 'signal' | 'trace'>
 
 export class ClusterVersion {
   readonly #meta: MetaCaller
-  #hasS3 = false
+  #confirmed = 0
 
   constructor(meta: MetaCaller) {
     this.#meta = meta
   }
 
   /** Rejects with INCOMPATIBLE_VERSION below cluster version 3. `feature` names what needs it. */
-  async requireS3(feature: string, call: Call): Promise<void> {
-    if (this.#hasS3) return
-    if (!(await this.reaches(s3Version, call))) {
+  requireS3(feature: string, call: Call): Promise<void> {
+    return this.#require(s3Version, feature, call)
+  }
+
+  requireKms(call: Call): Promise<void> {
+    return this.#require(kmsVersion, 'a KMS key', call)
+  }
+
+  async #require(version: number, feature: string, call: Call): Promise<void> {
+    if (this.#confirmed >= version) return
+    if (!(await this.reaches(version, call))) {
       const advice = 'update all nodes, then run `holdfast upgrade`'
-      throw new StoreError('INCOMPATIBLE_VERSION', `${feature} needs cluster version ${s3Version}: ${advice}`)
+      throw new StoreError('INCOMPATIBLE_VERSION', `${feature} needs cluster version ${version}: ${advice}`)
     }
-    this.#hasS3 = true
   }
 
   async reaches(version: number, call: Call): Promise<boolean> {
-    const isReached = async (): Promise<boolean> =>
-      (await this.#meta.call('whoAmI', {}, call)).clusterVersion >= version
+    const isReached = async (): Promise<boolean> => {
+      const { clusterVersion } = await this.#meta.call('whoAmI', {}, call)
+      this.#confirmed = Math.max(this.#confirmed, clusterVersion)
+      return clusterVersion >= version
+    }
     try {
       if (await isReached()) return true
       // A follower may lag. Only the leader answers this call, so the next one goes there too.

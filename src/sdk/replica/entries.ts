@@ -7,6 +7,7 @@ import { type FieldStamps, makeStamps } from '../../model/replication/stamps.ts'
 import { nameOf } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Imported, Pairing, ReplicaVersion, VersionName } from '../api/replication/replica-types.ts'
+import { withKms } from '../attributes/from-wire.ts'
 import { present } from '../call/required-fields.ts'
 import { checkRecord } from '../call/shapes.ts'
 import { checkObjectName, checkText } from '../call/validate.ts'
@@ -53,6 +54,7 @@ export function replicaVersionOf(entry: holdfast.v1.ReplicaVersionEntry): Replic
   const { parts, expired, isLocal, isForeign } = entry
   const rest = {
     parts,
+    ...withKms(entry),
     ...withStamps(entry.stamps),
     ...(expired > 0 && { expired }),
     ...(isLocal && { isLocal }),

@@ -30,6 +30,7 @@ import { closeUnread, holdBody, isInMemory } from '../write/body.ts'
 import { runCall } from './calls.ts'
 import { checkVersionName, importedOf, withStamps } from './entries.ts'
 import { cipherPut } from '../encryption/cipher-text.ts'
+import { clusterEncryption } from '../encryption/keys.ts'
 import { PartImports } from './part-imports.ts'
 
 type WireImport = holdfast.v1.VersionImport.$Properties
@@ -126,7 +127,7 @@ export class Imports implements ImportSession {
       tags,
       retention,
       legalHold,
-      encryption: version.isEncrypted ? ('cluster' as const) : undefined,
+      encryption: version.isEncrypted ? clusterEncryption(version.kms) : undefined,
       digests: () => ({ s3Etag, checksum }),
       ...cipherPut(object, size),
     }

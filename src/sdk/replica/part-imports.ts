@@ -17,6 +17,7 @@ import type { Call } from '../call/trace.ts'
 import { checkWholeNumber } from '../call/validate.ts'
 import { listMs, type ObjectDeps } from '../objects.ts'
 import { cipherPut } from '../encryption/cipher-text.ts'
+import { clusterEncryption } from '../encryption/keys.ts'
 import { putPart } from '../uploads/put-part.ts'
 import { createUpload } from '../uploads/uploads.ts'
 import { closeUnread } from '../write/body.ts'
@@ -63,7 +64,7 @@ export class PartImports {
       tags,
       retention,
       legalHold,
-      encryption: version.isEncrypted ? ('cluster' as const) : undefined,
+      encryption: version.isEncrypted ? clusterEncryption(version.kms) : undefined,
       ...cipherPut(object, 0),
     }
     const { uploadId } = await createUpload(this.#deps.upload, { bucket, key, imported }, options, call)

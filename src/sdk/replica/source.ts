@@ -90,6 +90,7 @@ function sourceOf(
     etag,
     s3Etag,
     isEncrypted: encryption !== undefined,
+    ...(head.kms && { kms: head.kms }),
     modifiedMs,
     parts,
     ...withStamps(entry.stamps),

@@ -44,10 +44,10 @@ async function open({ meta, signal }: KeyContext, bucket: string, { key, version
 
 /** A copy under another customer key has the same bytes, so the wrapped data key counts too. */
 function attributesOf(entry: Listed): string {
-  const { contentType, metadata, headers, tags, encryption } = headOf(entry, '')
+  const { contentType, metadata, headers, tags, encryption, kms } = headOf(entry, '')
   const maps = [metadata, headers, tags].map((map = {}) => Object.entries(map).sort(([a], [b]) => (a < b ? -1 : 1)))
   const wrapped = encryption === 'customer' ? entry.attributes?.encryption?.data : undefined
-  return JSON.stringify([contentType, maps, wrapped && toHex(wrapped)])
+  return JSON.stringify([contentType, maps, wrapped && toHex(wrapped), kms])
 }
 
 /** Recognizes the copy that an earlier rewind made, so that a repeat adds nothing. */

@@ -3,7 +3,7 @@
 import { storageClassOf } from '../../model/objects/storage-class.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { PartEntry, UploadEntry } from '../api/upload-types.ts'
-import { checksumOf, encryptionKindOf, ownerOf } from '../attributes/from-wire.ts'
+import { checksumOf, encryptionKindOf, ownerOf, withKms } from '../attributes/from-wire.ts'
 
 export function uploadOf(
   bucket: string,
@@ -19,6 +19,7 @@ export function uploadOf(
     owner: ownerOf(attributes?.owner),
     encryption: encryptionKindOf(attributes?.encryption),
     checksum: checksum && { algorithm: checksum.algorithm, type: checksum.type },
+    ...withKms(attributes?.encryption),
     ...(storageClass && { storageClass }),
   }
 }

@@ -3,7 +3,6 @@
 import { toHex } from '../../base/bytes.ts'
 import { checksumField } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import type { Encryption } from '../api/object-types.ts'
 import type { CallLimits } from '../api/types.ts'
 import type { CreateUploadOptions, UploadEntry, UploadName, Uploads } from '../api/upload-types.ts'
 import { checkAttributes, checkDigests } from '../attributes/check.ts'
@@ -12,7 +11,7 @@ import { present } from '../call/required-fields.ts'
 import type { Call, OperationName, Subject } from '../call/trace.ts'
 import { checkBucket, checkFilledText, checkMetadata, checkObjectName, checkText } from '../call/validate.ts'
 import { cipherOf, type CipherPut } from '../encryption/cipher-text.ts'
-import { newDataKey, wireEncryption } from '../encryption/keys.ts'
+import { type ChosenEncryption, namesKmsKey, newDataKey, wireEncryption } from '../encryption/keys.ts'
 import { listMs, type ObjectDeps } from '../objects.ts'
 import { pageRequest } from '../versions.ts'
 import { requiresEncryption } from '../write/preflight.ts'
@@ -93,7 +92,7 @@ export function createUploads(objectDeps: ObjectDeps): Uploads {
 
 /** `target.imported` makes it the upload of an import. */
 export async function createUpload(
-  { env, meta }: UploadDeps,
+  { env, meta, version }: UploadDeps,
   target: Pick<UploadName, 'bucket' | 'key'> & Pick<holdfast.v1.CreateUploadRequest.$Properties, 'imported'>,
   options: CreateUploadOptions & CipherPut,
   call: Call,
@@ -105,13 +104,14 @@ export async function createUpload(
   checkMetadata(metadata ?? {})
   checkAttributes(options)
   checkDigests({ checksum: checksum && { ...checksum, value: '' } })
+  if (!target.imported && namesKmsKey(options.encryption)) await version.requireKms(call)
   const described = {
     ...target,
     contentType,
     metadata: { ...metadata },
     ...(checksum && { [checksumField(checksum)]: checksum }),
   }
-  const send = async (encryption: Encryption | undefined): Promise<UploadEntry> => {
+  const send = async (encryption: ChosenEncryption | undefined): Promise<UploadEntry> => {
     const wire = cipherOf(options) ?? (encryption && wireEncryption(env, encryption, newDataKey(env)))
     const attributes = wireAttributes(options, {}, wire)
     const commitId = toHex(env.entropy.bytes(16))
@@ -121,6 +121,6 @@ export async function createUpload(
     return await send(options.encryption)
   } catch (error) {
     if (!requiresEncryption(error)) throw error
-    return send('cluster')
+    return send('default')
   }
 }

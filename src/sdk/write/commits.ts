@@ -17,12 +17,20 @@ import { present } from '../call/required-fields.ts'
 import { objectOf } from '../entries.ts'
 import type { LeaseUse } from './leases.ts'
 import type { Digests } from '../api/object-types.ts'
-import { factsOf } from '../attributes/from-wire.ts'
+import { factsOf, withKms } from '../attributes/from-wire.ts'
 import { hasAttributes, wireAttributes, type WireEncryption } from '../attributes/to-wire.ts'
 import { CommitCuts } from '../body/commit-cuts.ts'
 import { PutBody } from '../body/put-body.ts'
 import { cipherOf } from '../encryption/cipher-text.ts'
-import { dataKeyOf, newDataKey, type Secret, wireEncryption } from '../encryption/keys.ts'
+import {
+  type ChosenEncryption,
+  clusterEncryption,
+  dataKeyOf,
+  namesKmsKey,
+  newDataKey,
+  type Secret,
+  wireEncryption,
+} from '../encryption/keys.ts'
 import {
   checkedWrite,
   checkOperations,
@@ -120,6 +128,12 @@ function needsS3(operation: CommitOperation): boolean {
   return hasAttributes(put) || put.md5 === true || (put.digests ?? put.ifS3Match) !== undefined
 }
 
+/** An import may lose its KMS key. */
+function needsKms(operation: CommitOperation): boolean {
+  if ('put' in operation) return !(importFields in operation) && namesKmsKey(operation.put.encryption)
+  return Boolean((operation as CopyOperation)[copyFields]?.attributes?.encryption?.kms)
+}
+
 export class Commits {
   readonly #deps: UploadDeps
   readonly #slots = new Semaphore(commitsMax)
@@ -165,7 +179,9 @@ export class Commits {
       await this.#deps.version.requireS3('a multipart upload', call)
       const stored = cipherOf(put) ? undefined : await part.encryption().catch(neverBegun)
       const dataKey = dataKeyOf(this.#deps.env, stored, customerKey, 'the upload')
-      const secret: Secret | undefined = dataKey && { encryption: customerKey ? { customerKey } : 'cluster', dataKey }
+      // A policy that demands a KMS key judges each part too.
+      const encryption = customerKey ? { customerKey } : clusterEncryption(withKms(stored)?.kms)
+      const secret: Secret | undefined = dataKey && { encryption, dataKey }
       const operation: PutOperation = { put, [partFields]: { uploadId, number, secret } }
       return present((await this.#commitChecked([operation], call)).objects[0], 'objects')
     } finally {
@@ -185,6 +201,7 @@ export class Commits {
     const given = puts.map(({ put }) => put.body)
     given.forEach(holdBody)
     if (operations.some(needsS3)) await this.#deps.version.requireS3('an option of this call', call)
+    if (operations.some(needsKms)) await this.#deps.version.requireKms(call)
     const slot = await this.#deps.turns.begin(given, call.signal).catch(neverBegun)
     const bodies = new Map(
       puts.map((operation) => [operation, new PutBody(this.#deps, operation.put, operation[importFields]?.chunkSizes)]),
@@ -214,9 +231,9 @@ export class Commits {
         attempts.set(operation, { body, secret: part?.secret })
         continue
       }
-      let { encryption } = operation.put
+      let encryption: ChosenEncryption | undefined = operation.put.encryption
       if (encryption === undefined && this.#preflight.mayEncrypt(operation.put.bucket)) {
-        if (await this.#preflight.encrypts(operation, call).catch(neverBegun)) encryption = 'cluster'
+        if (await this.#preflight.encrypts(operation, call).catch(neverBegun)) encryption = 'default'
       }
       attempts.set(operation, { body, secret: encryption && { encryption, dataKey: newDataKey(this.#deps.env) } })
     }

@@ -60,7 +60,10 @@ describe('archive get', () => {
       }
       await store.put('photos', 'doc', 'locked', { ...attributes, md5: true })
       await store.delete('photos', 'doc')
-      for (const [name, encryption] of [['plain'], ['cluster', 'cluster'], ['customer', { customerKey }]] as const) {
+      await store.admin.defaults.set({ kmsKeys: ['app'] })
+      const kms = { keyId: 'alias/app' }
+      const kinds = [['plain'], ['cluster', 'cluster'], ['customer', { customerKey }], ['kms', { kms }]] as const
+      for (const [name, encryption] of kinds) {
         for (const size of [0, 70_000]) await store.put('photos', name, bytesOf(size), { encryption })
         const upload = await store.uploads.create('photos', `${name}/parts`, { ...attributes, encryption })
         const options = { md5: true, partBytesMin: 0, ...(name === 'customer' && { customerKey }) }
@@ -74,6 +77,7 @@ describe('archive get', () => {
       await store.put('photos', 'cluster/large', bytesOf(1_100_000), { encryption: 'cluster' })
       const settings = {
         encryption: 'cluster',
+        kms,
         objectLock: { defaultRetention: { mode: 'GOVERNANCE', days: 1 } },
       } as const
       await store.buckets.configure('photos', {

@@ -70,8 +70,8 @@ describe('the settings of a migrated bucket', () => {
       acl: set(`<AccessControlPolicy><AccessControlList>${grant}</AccessControlList></AccessControlPolicy>`),
     }
     expect(translate(found)).to.deep.equal({
-      config: { encryption: 'cluster' },
-      lost: ['the KMS key of the bucket', "the bucket's grant of READ to a b"],
+      config: { encryption: 'cluster', kms: {} },
+      lost: ["the bucket's grant of READ to a b"],
     })
   })
 

@@ -39,6 +39,22 @@ describe('S3 below cluster version 4', () => {
   })
 })
 
+describe('a cluster at version 6', () => {
+  it('proposes nothing that names a KMS key', async () => {
+    const old = await VersionKit.open(6)
+    const attributes = { encryption: { kind: 'cluster', data: new Uint8Array(32), kms: { keyId: 'default' } } }
+    const refusals = [
+      old.meta.call(meta.setDefaults, { kmsKeys: ['app'] }),
+      ...[{}, null].map((kms) =>
+        old.meta.call(meta.configureBucket, { name: bucket, change: JSON.stringify({ kms }) }),
+      ),
+      old.put('a', 10, { attributes }),
+      old.meta.call(meta.createUpload, { bucket, key: 'a', commitId: old.newId(), attributes }),
+    ]
+    for (const { message } of await Promise.all(refusals.map(failureOf))) expect(message).to.include('holdfast upgrade')
+  })
+})
+
 describe('a cluster at version 4', () => {
   it('proposes no change that names MinIO compatibility', async () => {
     const old = await VersionKit.open(4)

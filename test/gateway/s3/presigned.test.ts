@@ -42,6 +42,19 @@ describe('a presigned URL with headers in its query', () => {
     expect([await put(url), await stored()]).to.deep.equal([200, 'the source'])
   })
 
+  it('names a KMS key', async () => {
+    await kit.store.admin.defaults.set({ kmsKeys: ['app'] })
+    const command = new CopyObjectCommand({
+      ...target,
+      CopySource,
+      ServerSideEncryption: 'aws:kms',
+      SSEKMSKeyId: 'app',
+    })
+    const hoistableHeaders = new Set(['', '-aws-kms-key-id'].map((end) => `x-amz-server-side-encryption${end}`))
+    expect(await put(await getSignedUrl(kit.main, command, { hoistableHeaders }))).to.equal(200)
+    expect((await kit.store.head(target.Bucket, target.Key)).kms).to.eql({ keyId: 'app' })
+  })
+
   it('copies a part', async () => {
     const { UploadId } = await kit.main.send(new CreateMultipartUploadCommand(target))
     await put(

@@ -53,7 +53,7 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
     const plan = await migrate(`plan --all --from ${minio.origin}`)
     expect(plan)
       .to.include('3 delete markers')
-      .and.include('KMS keys of versions (1, such as kms)')
+      .and.include('versions with the KMS key arn:aws:kms:test-key (1, such as kms)')
       .and.include('It fits')
     expect(await site.run('ls')).not.to.include('photos')
   })

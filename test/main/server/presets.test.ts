@@ -1,7 +1,7 @@
 /** The buckets that a container gets from its environment. */
 
 import { expect } from 'chai'
-import { createBuckets } from '../../../src/main/server/presets.ts'
+import { createBuckets, readPresets } from '../../../src/main/server/presets.ts'
 import { type ErrorCode, StoreError } from '../../../src/model/errors.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import type { SavedState } from '../../../src/server/start/saved-state.ts'
@@ -19,6 +19,24 @@ async function startWith(code: ErrorCode): Promise<{ buckets: string[]; said: st
   await createBuckets({ buckets: ['one', 'two'] }, async () => store, state, say, new AbortController().signal)
   return { ...current, said }
 }
+
+describe('MINIO_KMS_SECRET_KEY', () => {
+  const key = 'c2VjcmV0c2VjcmV0'
+
+  it('gives its name and nothing else', () => {
+    const presets = readPresets({ MINIO_KMS_SECRET_KEY: `my-key:${key}` })
+    expect(presets).to.eql({ rootKey: undefined, kmsKey: 'my-key', buckets: [], warnings: [] })
+  })
+
+  it('stops no start if it is not valid, and is not repeated', () => {
+    const values = [key, `:${key}`, `a b:${key}`, `a:${key}:c`].map((value) => ({ MINIO_KMS_SECRET_KEY: value }))
+    for (const environment of [...values, { MINIO_KMS_SECRET_KEY_FILE: `name:${key}` }]) {
+      const { kmsKey, warnings } = readPresets(environment)
+      expect([kmsKey, warnings.length]).to.eql([undefined, 1])
+      expect(warnings[0]).to.include('is ignored').and.not.include(key)
+    }
+  })
+})
 
 describe('the preset buckets', () => {
   it('wait for a cluster that has no leader yet', async () => {

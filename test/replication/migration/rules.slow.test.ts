@@ -211,6 +211,33 @@ describe('the rules of a migration', () => {
   )
 
   it(
+    '6: keeps a declared KMS key, and reports another one without failing',
+    onRig(async (rig) => {
+      await rig.store.admin.defaults.set({ kmsKeys: ['app'] })
+      for (const name of ['app', 'other']) {
+        const headers = { ...encrypted.headers, 'x-amz-server-side-encryption-aws-kms-key-id': `arn:aws:kms:${name}` }
+        rig.put(name, 'x', { ...encrypted, headers })
+      }
+      const method = '<SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>other</KMSMasterKeyID>'
+      const rule = `<Rule><ApplyServerSideEncryptionByDefault>${method}</ApplyServerSideEncryptionByDefault></Rule>`
+      rig.source.settings.set(
+        'encryption',
+        `<ServerSideEncryptionConfiguration>${rule}</ServerSideEncryptionConfiguration>`,
+      )
+      expect(JSON.stringify((await rig.start()).losses)).to.include('defaults set --kms-key other')
+      const { complete, losses } = await rig.finish()
+      expect([complete, losses.filter(({ what }) => what.includes('KMS')).length]).to.eql([true, 2])
+      expect((await rig.store.head(rig.bucket, 'app')).kms).to.eql({ keyId: 'arn:aws:kms:app' })
+      expect(await rig.store.head(rig.bucket, 'other'))
+        .to.include({ encryption: 'cluster' })
+        .and.not.have.property('kms')
+      expect((await rig.store.buckets.get(rig.bucket)).config)
+        .to.include({ encryption: 'cluster' })
+        .and.not.have.property('kms')
+    }),
+  )
+
+  it(
     '7: applies no lock before everything has arrived, so a cancelled copy can be deleted',
     onRig(async (rig) => {
       rig.enableLocks()

@@ -43,6 +43,26 @@ buckets: { fresh: { undo: 30d }, cache: { undo: off }, photos: { undo: default }
   )
 
   it(
+    'declares KMS keys for the buckets of the same file, and removes none',
+    onSite(async ({ store }) => {
+      const file = fileOf(`defaults: { kmsKeys: [alias/b, a] }
+buckets: { fresh: { encryption: on, kms: { keyId: alias/b } }, photos: { kms: on } }`)
+      await store.apply(file)
+      expect((await store.buckets.get('fresh')).config.kms).to.eql({ keyId: 'alias/b' })
+      expect((await store.buckets.get('photos')).config).to.deep.include({ encryption: 'cluster', kms: {} })
+      for (const same of [file, fileOf('defaults: { kmsKeys: [b, default] }')])
+        expect((await store.apply(same)).changes).to.eql([])
+      const undeclared = fileOf('defaults: { kmsKeys: c }\nbuckets: { fresh: { kms: { keyId: d } } }')
+      expect((await failureOf(store.apply(undeclared))).message).to.include('--kms-key d')
+      await store.apply(fileOf('buckets: { fresh: { kms: off } }'))
+      expect((await store.buckets.get('fresh')).config)
+        .to.include({ encryption: 'cluster' })
+        .and.not.have.property('kms')
+      expect((await store.admin.defaults.get()).kmsKeys).to.eql(['a', 'b'])
+    }),
+  )
+
+  it(
     'gives up kept versions only if that is confirmed, and none that the end result keeps',
     onSite(
       async ({ cluster, store }) => {

@@ -68,7 +68,7 @@ export function sendRaw(
       response.on('end', () => {
         const bytes = Buffer.concat(pieces)
         const text = bytes.toString()
-        const code = /<Error><Code>(\w+)<\/Code>/.exec(text)?.[1]
+        const code = /<Error><Code>([\w.:]+)<\/Code>/.exec(text)?.[1]
         resolve({ status: response.statusCode ?? 0, headers: response.headers, bytes, text, code })
       })
     })

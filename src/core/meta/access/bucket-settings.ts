@@ -29,6 +29,7 @@ import {
 import type { Transaction } from '../view.ts'
 import { getAccess, raiseEpoch } from './settings.ts'
 import { getDefaults } from '../defaults/read.ts'
+import { requireDeclared } from '../keys/kms-names.ts'
 import { forgetLifecyclePass } from '../work/execute.ts'
 
 /** Comes from memory after the first read, also for a bucket without settings. */
@@ -81,6 +82,8 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
     removed.includes(name) ? undefined : (set[name] ?? (before as typeof set)[name])
   const feed = removed.includes('feed') ? undefined : (change.feed ?? before.feed)
   const minioCompatible = !removed.includes('minioCompatible') && (change.minioCompatible ?? before.minioCompatible)
+  const keepsKms = set.encryption === undefined && !removed.includes('encryption') && !removed.includes('kms')
+  const kms = change.kms ?? (keepsKms ? before.kms : undefined)
   const opens = tx.cluster().version >= bucketDefaultsVersion && change.keepsOrigins !== true
   const allowsAllOrigins = minioCompatible && (before.minioCompatible ? before.allowsAllOrigins : opens)
   const after: BucketSettings = {
@@ -92,6 +95,7 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
     acl: next('acl'),
     ownership: next('ownership'),
     publicAccessBlock: next('publicAccessBlock'),
+    ...(kms && { kms }),
     ...(feed && { feed }),
     ...(minioCompatible && { minioCompatible }),
     ...(allowsAllOrigins && { allowsAllOrigins }),
@@ -100,6 +104,7 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
   checkVersioning(bucket, before, after)
   checkSharing(bucket, set, after)
   if (set.encryption !== undefined) requireMasterKey(tx)
+  requireDeclared(tx, change.kms?.keyId)
   countWriters(tx, getBucketSettings(tx, bucket), after)
   tx.put(bucketKeys.settings(bucket), bucketSettingsRecord, after)
   if (feed !== undefined && before.feed === undefined) startFeed(tx, bucket)

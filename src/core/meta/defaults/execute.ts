@@ -9,6 +9,7 @@ import { isValidScheme } from '../../../model/erasure/scheme.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import { copiesDefault } from '../../../model/limits.ts'
 import { requireMasterKey } from '../access/bucket-settings.ts'
+import { withKmsNames } from '../keys/kms-names.ts'
 import { demand, refuse } from '../refuse.ts'
 import { getChunk, putChunk, targetOf } from '../replicas/chunks.ts'
 import { getDisk } from '../replicas/nodes.ts'
@@ -45,6 +46,8 @@ export function executeDefaultsCommand(tx: Transaction, command: DefaultsCommand
     case 'setErasureDefault':
       demand(command.scheme === undefined || isValidScheme(command.scheme), 'the erasure scheme is not valid')
       return putDefaults(tx, { ...before, erasure: command.scheme })
+    case 'declareKmsKeys':
+      return putDefaults(tx, withKmsNames(before, command.names))
     case 'raiseReplicaLimit':
       if (before.replicaLimit === noReplicaLimit || command.limit <= before.replicaLimit) return
       return putDefaults(tx, { ...before, replicaLimit: Math.min(command.limit, copiesDefault) })

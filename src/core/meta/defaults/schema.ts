@@ -1,7 +1,7 @@
 /** The cluster's defaults, and the index of chunks that wait for a higher replica limit. Both exist from cluster version 4. */
 
 import { allocateBytes, getU64, putU64, utf8 } from '../../../base/bytes.ts'
-import { bool, list, oneOf, struct, trailing, type TypeOf, uint } from '../../../base/schema.ts'
+import { bool, list, oneOf, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import { noReplicaLimit, replicaModes } from '../../../model/disks/replica-limit.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import { objectOwnerships } from '../../../model/objects/bucket-config.ts'
@@ -28,6 +28,9 @@ export const defaultsRecord = trailing(defaultsFields, {
   undo: struct({ periodMs: uint, sinceMs: uint }),
   /** Since cluster version 7: new buckets get this erasure coding policy, without a delay. */
   erasure: scheme,
+  /** Since cluster version 7: the declared names of KMS keys, and some that imports have lost (../keys/kms-names.ts). */
+  kmsKeys: list(text),
+  undeclaredKmsKeys: list(text),
 })
 export type DefaultsRecord = TypeOf<typeof defaultsRecord>
 
@@ -71,6 +74,8 @@ export const defaultsCommands = {
   },
   /** An absent `scheme` turns it off. */
   setErasureDefault: { tag: 1700, body: struct({ nowMs: uint, scheme: optional(scheme) }) },
+  /** Adds to the declared names. */
+  declareKmsKeys: { tag: 2040, body: struct({ nowMs: uint, names: list(text) }) },
   /** Ignored in mode `fixed`, and if the limit is as high already. */
   raiseReplicaLimit: { tag: 351, body: struct({ nowMs: uint, limit: uint }) },
   /** Raises the targets of these chunks as far as the limit allows. */

@@ -36,6 +36,7 @@ import {
   shownVersionId,
 } from './versions.ts'
 import { getDefaults } from '../defaults/read.ts'
+import { requireDeclared } from '../keys/kms-names.ts'
 import { hasUndo } from '../undo/queue.ts'
 
 export interface Named {
@@ -139,6 +140,7 @@ export function checkNewAttributes(
   if (attributes !== undefined) checkLockRequest(tx, bucket, settings, attributes)
   if (attributes !== undefined) checkObjectAcl(bucket, settings, attributes)
   checkEncrypted(bucket, settings, attributes)
+  requireDeclared(tx, attributes?.encryption?.kms?.keyId)
 }
 
 export function checkEncrypted(
@@ -287,5 +289,5 @@ export function factsOf(slot: KeySlot, record: ObjectRecord): VersionFacts | und
   const versionId = shownVersionId(slot.settings, record)
   if (versionId === undefined && record.attributes === undefined) return undefined
   const { s3Etag, checksum, encryption } = record.attributes ?? {}
-  return { versionId, s3Etag, checksum, encryption: encryption?.kind }
+  return { versionId, s3Etag, checksum, encryption: encryption?.kind, ...(encryption?.kms && { kms: encryption.kms }) }
 }

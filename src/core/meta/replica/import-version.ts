@@ -9,6 +9,7 @@ import { equalBytes } from '../../../base/bytes.ts'
 import { quote } from '../../../model/names.ts'
 import { nullVersionId } from '../../../model/objects/attributes.ts'
 import { type ImportOutcome, mergeVersion } from '../../../model/replication/pairing.ts'
+import { withoutUndeclared } from '../keys/kms-names.ts'
 import { count } from '../objects/buckets.ts'
 import { committedObject, factsOf, markerRecord, release, retain, type Written } from '../objects/current.ts'
 import {
@@ -62,7 +63,7 @@ export function importVersion(
   const object: ObjectRecord = {
     ...made,
     modifiedMs: imported.modifiedMs,
-    attributes: { ...made.attributes, owner: slot.settings.owner, acl: undefined },
+    attributes: { ...withoutUndeclared(tx, made.attributes), owner: slot.settings.owner, acl: undefined },
     hasId: imported.isStranded || imported.versionId !== nullVersionId ? true : undefined,
     sequence: imported.sequence,
     updated: imported.updated === 0 ? undefined : imported.updated,

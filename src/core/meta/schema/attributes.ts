@@ -11,7 +11,9 @@ import {
   type Owner,
   retentionModes,
   type StoredAttributes,
+  type StoredEncryption,
 } from '../../../model/objects/attributes.ts'
+import type { KmsKey } from '../../../model/objects/kms.ts'
 import { importOutcomes } from '../../../model/replication/pairing.ts'
 import { type FieldStamps, makeStamps } from '../../../model/replication/stamps.ts'
 
@@ -47,6 +49,29 @@ export const acl: Schema<readonly AclGrant[]> = list(struct({ grantee, permissio
 export const retention = struct({ mode: oneOf(retentionModes), untilMs: uint })
 export const checksum = struct({ algorithm: oneOf(checksumAlgorithms), type: oneOf(checksumTypes), value: text })
 
+const kmsFields = struct({ keyId: text, bucketKey: bool })
+const kms: Schema<KmsKey> = {
+  write: (writer, { keyId, bucketKey = false }) => kmsFields.write(writer, { keyId, bucketKey }),
+  read: (reader) => {
+    const { keyId, bucketKey } = kmsFields.read(reader)
+    return bucketKey ? { keyId, bucketKey } : { keyId }
+  },
+}
+
+/** Since cluster version 7, the stored kind `kms` stands for `cluster`, and announces the key's id. */
+const encryptionFields = struct({ kind: oneOf([...encryptionKinds, 'kms']), plainSize: uint, data: bytes })
+const encryption: Schema<StoredEncryption> = {
+  write: (writer, value) => {
+    if (value.kms === undefined) return encryptionFields.write(writer, value)
+    encryptionFields.write(writer, { ...value, kind: 'kms' })
+    kms.write(writer, value.kms)
+  },
+  read: (reader) => {
+    const value = encryptionFields.read(reader)
+    return value.kind === 'kms' ? { ...value, kind: 'cluster', kms: kms.read(reader) } : (value as StoredEncryption)
+  },
+}
+
 export const storedAttributes: Schema<StoredAttributes> = sparse({
   s3Etag: text,
   checksum,
@@ -56,7 +81,7 @@ export const storedAttributes: Schema<StoredAttributes> = sparse({
   acl,
   retention,
   legalHold: bool,
-  encryption: struct({ kind: oneOf(encryptionKinds), plainSize: uint, data: bytes }),
+  encryption,
   parts: uint,
   /** Since cluster version 4. */
   writer: uint,
@@ -149,6 +174,8 @@ export const versionFacts = sparse({
   checksum,
   encryption: oneOf(encryptionKinds),
   imported: importResult,
+  /** Since cluster version 7. */
+  kms,
 })
 export type VersionFacts = TypeOf<typeof versionFacts>
 

@@ -84,10 +84,14 @@ const impliedFields = {
   abortsIdleUploads: bool,
 }
 
+/** Since cluster version 7. */
+const kms = struct({ keyId: optional(text) })
+
 /** If absent, `noSettings` applies. */
 export const bucketSettingsRecord = trailing(struct({ owner: optional(owner), ...settingFields }), {
   ...laterFields,
   ...impliedFields,
+  kms,
 })
 export type BucketSettings = TypeOf<typeof bucketSettingsRecord>
 export const noSettings: BucketSettings = {
@@ -114,7 +118,7 @@ const settingsChange = trailing(
     removed: list(oneOf(settingNames)),
   }),
   // Since cluster version 6: turning on `minioCompatible` allows no further origin.
-  { ...laterFields, keepsOrigins: bool },
+  { ...laterFields, keepsOrigins: bool, kms },
 )
 export type SettingsChange = TypeOf<typeof settingsChange>
 

@@ -70,7 +70,7 @@ function onlyRule(document: XmlElement): XmlElement {
 const apply = 'ApplyServerSideEncryptionByDefault'
 const encryptionFields = [apply, 'BucketKeyEnabled', 'BlockedEncryptionTypes'] as const
 
-export function readEncryption(document: XmlElement): 'cluster' {
+export function readEncryption(document: XmlElement): Pick<BucketConfig, 'encryption' | 'kms'> {
   const rule = new Fields(onlyRule(document), encryptionFields)
   const blocked = rule.one('BlockedEncryptionTypes')
   if (
@@ -82,8 +82,10 @@ export function readEncryption(document: XmlElement): 'cluster' {
   const fields = new Fields(rule.one(apply) ?? rule.missing(apply), ['SSEAlgorithm', 'KMSMasterKeyID'])
   const algorithm =
     fields.choice('SSEAlgorithm', ['AES256', 'aws:kms', 'aws:kms:dsse']) ?? fields.missing('SSEAlgorithm')
-  if (algorithm !== 'AES256') throw new S3Error('NotImplemented', 'KMS is not implemented. Use AES256.')
-  if (!fields.text('KMSMasterKeyID')) return 'cluster'
+  if (algorithm === 'aws:kms:dsse') throw new S3Error('NotImplemented', 'DSSE-KMS is not implemented. Use aws:kms.')
+  const keyId = fields.text('KMSMasterKeyID')
+  if (algorithm === 'aws:kms') return { encryption: 'cluster', kms: keyId ? { keyId } : {} }
+  if (!keyId) return { encryption: 'cluster' }
   throw new S3Error('InvalidArgument', 'A KMSMasterKeyID is not applicable if the algorithm is not aws:kms.')
 }
 
@@ -92,9 +94,13 @@ export function readBucketKey(document: XmlElement): boolean {
   return new Fields(onlyRule(document), encryptionFields).flag('BucketKeyEnabled') ?? false
 }
 
-export function encryptionXml(hasBucketKey: boolean): Xml {
-  const method = element(apply, element('SSEAlgorithm', 'AES256'))
-  return root('ServerSideEncryptionConfiguration', element('Rule', [method, element('BucketKeyEnabled', hasBucketKey)]))
+export function encryptionXml({ kms, bucketKey }: BucketConfig): Xml {
+  const algorithm = element('SSEAlgorithm', kms ? 'aws:kms' : 'AES256')
+  const method = element(apply, kms?.keyId ? [algorithm, element('KMSMasterKeyID', kms.keyId)] : algorithm)
+  return root(
+    'ServerSideEncryptionConfiguration',
+    element('Rule', [method, element('BucketKeyEnabled', bucketKey === true)]),
+  )
 }
 
 export function readOwnership(document: XmlElement): ObjectOwnership {

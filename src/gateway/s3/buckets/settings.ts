@@ -29,6 +29,7 @@ import { isPublicAcl } from '../../../model/access/acl.ts'
 import { formatOf, minioWebhooksVersion, webhookOf } from '../../../model/replication/webhooks.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { bucketKeyVersion } from '../../../model/objects/bucket-config.ts'
+import { kmsVersion } from '../../../model/objects/kms.ts'
 import type { BucketChange, BucketConfig, BucketDetails } from '../../../sdk/api/bucket-types.ts'
 import type { Operation, S3Call, S3Response } from '../call.ts'
 import { hasVersion, requireVersion } from '../cluster-version.ts'
@@ -90,10 +91,11 @@ async function putVersioning(call: S3Call): Promise<BucketChange> {
 
 async function putEncryption(call: S3Call): Promise<BucketChange> {
   const document = await call.payload.xml('ServerSideEncryptionConfiguration')
-  const encryption = readEncryption(document)
-  if (!readBucketKey(document)) return { encryption }
+  const change = readEncryption(document)
+  if (change.kms !== undefined) await requireVersion(call, kmsVersion, 'aws:kms')
+  if (!readBucketKey(document)) return change
   await requireVersion(call, bucketKeyVersion, 'BucketKeyEnabled')
-  return { encryption, bucketKey: true }
+  return { ...change, bucketKey: true }
 }
 
 async function putTags(call: S3Call): Promise<BucketChange> {
@@ -145,7 +147,7 @@ const settings: readonly Setting[] = [
     subresource: 'encryption',
     name: 'BucketEncryption',
     action: 'EncryptionConfiguration',
-    get: ({ encryption, bucketKey }) => encryption && encryptionXml(bucketKey === true),
+    get: (config) => config.encryption && encryptionXml(config),
     absent: 'ServerSideEncryptionConfigurationNotFoundError',
     put: putEncryption,
     removes: 'encryption',

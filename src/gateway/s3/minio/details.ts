@@ -33,7 +33,7 @@ async function lookUp(call: S3Call, { key, versionId, isDeleteMarker }: Version)
   const may = (action: string): Promise<boolean> => call.allows(intentOf({ ...name, action }, head))
   // HeadObject needs the customer's key.
   const described = head.encryption === 'customer' ? {} : describingHeaders(head)
-  const headers = { ...described, ...encryptionHeaders({}, head.encryption) }
+  const headers = { ...described, ...(await encryptionHeaders({ headers: {}, bucket: () => call.bucket() }, head)) }
   return {
     metadata: (await may('s3:GetObject')) ? metadataOf(headers) : undefined,
     tags: head.tags !== undefined && (await may('s3:GetObjectTagging')) ? head.tags : undefined,

@@ -11,10 +11,15 @@ export function uploadNameOf(call: S3Call): UploadName {
   return { bucket: call.bucketName, key: call.key, uploadId: call.query.get('uploadId') ?? '' }
 }
 
-/** Only the first request states SSE-S3, so a policy that demands it must find it in the upload. */
+/** Only the first request states SSE-S3 or SSE-KMS, so a policy that demands it must find it in the upload. */
 const encryptionContexts: Readonly<Record<'cluster' | 'customer', Context>> = {
   cluster: { 's3:x-amz-server-side-encryption': 'AES256' },
   customer: { 's3:x-amz-server-side-encryption-customer-algorithm': 'AES256' },
+}
+
+function encryptionContext({ encryption, kms }: Pick<UploadEntry, 'encryption' | 'kms'>): Context | undefined {
+  if (kms === undefined) return encryption && encryptionContexts[encryption]
+  return { 's3:x-amz-server-side-encryption': 'aws:kms', 's3:x-amz-server-side-encryption-aws-kms-key-id': kms.keyId }
 }
 
 /** True if the lookup found no open upload. An upload never opens again. */
@@ -33,9 +38,10 @@ export async function authorizeWrite(call: S3Call, step: Context): Promise<{ rea
     // Its encryption is no longer known, and a repeated completion must still get its answer.
     for (const context of Object.values(encryptionContexts))
       if (await call.allows(intentFor(context))) return { upload }
+    const made = await call.store.head(call.bucketName, call.key, { signal: call.signal }).catch(() => undefined)
+    if (made?.kms !== undefined && (await call.allows(intentFor(encryptionContext(made))))) return { upload }
   }
-  const encryption = (await upload.catch(() => undefined))?.encryption
-  await call.authorize(intentFor(encryption && encryptionContexts[encryption]))
+  await call.authorize(intentFor(encryptionContext((await upload.catch(() => undefined)) ?? {})))
   return { upload }
 }
 

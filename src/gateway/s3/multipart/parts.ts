@@ -80,7 +80,7 @@ export async function uploadPart(call: S3Call): Promise<S3Response> {
     headers: {
       etag: quoted(s3Etag),
       ...(checksum && { [checksumHeader(checksum.algorithm)]: checksum.value }),
-      ...encryptionHeaders(call.headers, target.upload.encryption),
+      ...(await encryptionHeaders(call, target.upload)),
     },
   }
 }
@@ -98,7 +98,7 @@ export async function uploadPartCopy(call: S3Call): Promise<S3Response> {
   return {
     headers: {
       'x-amz-copy-source-version-id': source.head.versionId,
-      ...encryptionHeaders(call.headers, target.upload.encryption),
+      ...(await encryptionHeaders(call, target.upload)),
     },
     body: root('CopyPartResult', [
       element('LastModified', isoDate(modifiedMs)),

@@ -29,7 +29,7 @@ export async function createMultipartUpload(call: S3Call): Promise<S3Response> {
     headers: {
       'x-amz-checksum-algorithm': checksum?.algorithm,
       'x-amz-checksum-type': checksum?.type,
-      ...encryptionHeaders(call.headers, upload.encryption),
+      ...(await encryptionHeaders(call, upload)),
       ...(await abortHeaders(call, upload)),
     },
     body: root('InitiateMultipartUploadResult', [

@@ -5,6 +5,7 @@ import { namesLabel, withLabels } from '../../../core/s3/objects/labels.ts'
 import { requestedAlgorithm } from '../../../core/s3/request/checksums.ts'
 import { element, root } from '../../../core/s3/xml.ts'
 import { isStoreError } from '../../../model/errors.ts'
+import { defaultKmsName } from '../../../model/objects/kms.ts'
 import type { Checksum, ObjectHead } from '../../../sdk/api/object-types.ts'
 import type { CopyOptions, StoredVersion, WriteResult } from '../../../sdk/api/types.ts'
 import type { S3Call, S3Response } from '../call.ts'
@@ -58,6 +59,16 @@ async function authorizeCopy(call: S3Call, source: Lookup, head: ObjectHead): Pr
   return { ...wanted, contentType, metadata, headers: withLabels(headers, call.headers) ?? {}, tags: wanted.tags ?? {} }
 }
 
+/**
+ * For a copy that names no encryption. The bucket's default decides about the KMS key, and without one the source does.
+ * Undefined if neither has such a key.
+ */
+async function impliedEncryption(call: S3Call, { kms: ofSource }: ObjectHead): Promise<CopyOptions['encryption']> {
+  const { encryption, kms, bucketKey } = (await call.bucket()).config
+  if (kms !== undefined) return { kms: { keyId: kms.keyId ?? defaultKmsName, bucketKey } }
+  return ofSource && (encryption ?? { kms: ofSource })
+}
+
 async function copyAndSum(call: S3Call, object: StoredVersion, options: CopyOptions): Promise<Copied> {
   const body = call.payloadOf(object.stream())
   const pieces = body.stream(requestedAlgorithm(call.headers) ?? object.head.checksum?.algorithm)
@@ -104,6 +115,7 @@ export async function copyObject(call: S3Call): Promise<S3Response> {
     refuseNoChange(call, source, attributes)
     const options = {
       ...attributes,
+      encryption: attributes.encryption ?? (await impliedEncryption(call, head)),
       ...(await writeConditions(call)),
       sourceIp: call.sourceIp,
       signer: call.signer,

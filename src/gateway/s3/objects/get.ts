@@ -134,7 +134,7 @@ export async function getObject(call: S3Call): Promise<S3Response> {
   const headers = Object.assign(
     described,
     validators,
-    encryptionHeaders(call.headers, head.encryption),
+    head.encryption && (await encryptionHeaders(call, head)),
     call.headers['x-amz-checksum-mode']?.toUpperCase() === 'ENABLED' ? checksumHeaders(checksum) : undefined,
     (head.tags ?? head.retention ?? head.legalHold) === undefined
       ? undefined

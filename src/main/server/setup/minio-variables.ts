@@ -3,6 +3,7 @@
 import type { Environment } from '../../../config/environment.ts'
 import {
   minioEncryptionVariable,
+  minioKmsVariable,
   minioPasswordVariable,
   minioRootAccessVariable,
   minioUserVariable,
@@ -70,6 +71,8 @@ export function ignoredVariables(environment: Environment, read: readonly string
     ...read,
     ...Object.keys(environment).filter((name) => minioWebhookVariable.test(name)),
     minioOriginsVariable,
+    minioKmsVariable,
+    `${minioKmsVariable}_FILE`,
     minioRootAccessVariable,
     ...(readsKey ? keyVariables : []),
     ...(wantsEncryption(environment) ? [minioEncryptionVariable] : []),

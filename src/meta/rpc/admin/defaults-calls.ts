@@ -3,7 +3,8 @@
 import { replicaModes } from '../../../model/disks/replica-limit.ts'
 import { formatScheme, parseScheme } from '../../../model/erasure/scheme.ts'
 import { bucketDefaultsVersion, objectOwnerships } from '../../../model/objects/bucket-config.ts'
-import { nameOf } from '../../../wire/checks.ts'
+import { checkKmsId, defaultKmsName, kmsNamesMax, kmsVersion } from '../../../model/objects/kms.ts'
+import { boundedCount, nameOf } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
 import { recordMasterKey } from '../data/bucket-calls.ts'
@@ -30,6 +31,8 @@ export function createDefaultsCalls(
       virtualHost = false,
       undo,
       erasure,
+      kmsKeys = [],
+      undeclaredKmsKeys = [],
     } = deps.machine.points.defaults()
     return {
       replicaLimit,
@@ -39,6 +42,8 @@ export function createDefaultsCalls(
       virtualHost,
       undoMs: undo?.periodMs ?? 0,
       erasure: erasure === undefined ? '' : formatScheme(erasure),
+      kmsKeys: [...kmsKeys],
+      undeclaredKmsKeys: [...undeclaredKmsKeys],
     }
   }
   return {
@@ -63,8 +68,14 @@ export function createDefaultsCalls(
         lowersReplicas: lowerReplicas,
       } as const
       const scheme = ['', 'off'].includes(request.erasure) ? undefined : parseScheme(request.erasure)
+      boundedCount(request.kmsKeys, 'kms_keys', 0, kmsNamesMax)
+      const names = request.kmsKeys.map(checkKmsId).filter((name) => name !== defaultKmsName)
       // Before any change, so that a scheme that does not fit changes nothing.
       const warnings = scheme === undefined ? [] : await checkDefaultScheme(deps, scheme, caller)
+      if (names.length > 0) {
+        requireVersion(kmsVersion, deps.machine.cluster()?.version)
+        await proposeTo(deps, { kind: 'declareKmsKeys', nowMs: command.nowMs, names }, undefined, caller)
+      }
       if (Object.values(switches).some((value) => value !== undefined)) {
         requireVersion(bucketDefaultsVersion, deps.machine.cluster()?.version)
         if (switches.encrypts === true) await recordMasterKey(deps)

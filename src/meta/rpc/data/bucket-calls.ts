@@ -29,6 +29,7 @@ import { toCreateBucket } from '../requests.ts'
 import { bucketNotFound } from './suggest.ts'
 import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 import { utf8 } from '../../../base/bytes.ts'
+import { kmsVersion } from '../../../model/objects/kms.ts'
 import { listVersions } from '../../state/version-list.ts'
 
 /** A policy that names more writers is counted as open to all, which bounds the records that one change writes. */
@@ -152,6 +153,7 @@ function toChange(deps: HandlerDeps, bucket: string, change: BucketChange): Sett
   if (change.minioCompatible !== undefined) requireVersion(minioCompatibleVersion, deps.machine.cluster()?.version)
   if (change.notifications?.some((rule) => (rule.webhook ?? rule.minioEvents) !== undefined))
     requireVersion(minioWebhooksVersion, deps.machine.cluster()?.version)
+  if (change.kms !== undefined) requireVersion(kmsVersion, deps.machine.cluster()?.version)
   const retention = lock?.defaultRetention
   return {
     set: {
@@ -159,7 +161,7 @@ function toChange(deps: HandlerDeps, bucket: string, change: BucketChange): Sett
       objectLock: lock
         ? { defaultRetention: retention && { mode: retention.mode, days: retention.days, years: retention.years } }
         : undefined,
-      encryption: change.encryption ?? undefined,
+      encryption: change.kms ? 'cluster' : (change.encryption ?? undefined),
       policy: typeof policy === 'string' ? toPolicy(deps, bucket, policy) : undefined,
       acl: change.acl ?? undefined,
       ownership: change.ownership ?? undefined,
@@ -168,6 +170,7 @@ function toChange(deps: HandlerDeps, bucket: string, change: BucketChange): Sett
     documents: documentNames.flatMap((name) => (change[name] ? [{ name, json: JSON.stringify(change[name]) }] : [])),
     removed: settingNames.filter((name) => change[name] === null),
     feed: change.feed ?? undefined,
+    ...(change.kms && { kms: { keyId: change.kms.keyId } }),
     minioCompatible: change.minioCompatible ?? undefined,
   }
 }

@@ -6,7 +6,7 @@ import type { StoredAttributes, VersionFacts } from '../../../core/meta/schema/a
 import type { CommittedObject } from '../../../core/meta/schema/commands.ts'
 import type { ObjectRecord } from '../../../core/meta/schema/records.ts'
 import { storageClassHeader, storageClassOf } from '../../../model/objects/storage-class.ts'
-import { attributesToWire } from '../../../wire/attributes.ts'
+import { attributesToWire, kmsToWire } from '../../../wire/attributes.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 
 type Entry = holdfast.v1.ObjectEntry.$Properties
@@ -75,11 +75,12 @@ export function committedEntry(object: CommittedObject, facts: VersionFacts | un
     chunks: object.chunks,
   }
   if (facts === undefined) return entry
-  const { s3Etag, checksum, encryption } = facts
+  const { s3Etag, checksum, encryption, kms } = facts
   entry.versionId = facts.versionId ?? ''
   entry.sourceVersionId = facts.sourceVersionId ?? ''
   if (facts.imported !== undefined) entry.importResult = facts.imported
   entry.attributes = attributesToWire({ s3Etag, checksum })
-  if (encryption !== undefined) entry.attributes.encryption = { kind: encryption, plainSize: object.size }
+  if (encryption !== undefined)
+    entry.attributes.encryption = { kind: encryption, plainSize: object.size, ...(kms && { kms: kmsToWire(kms) }) }
   return entry
 }

@@ -6,12 +6,16 @@ import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { keyRingOf } from '../../keys/ring.ts'
 import { rewrapInherited } from '../../keys/inherited.ts'
 import { isStoreError } from '../../../model/errors.ts'
+import { settleKmsKey } from '../../keys/kms-labels.ts'
 
 export function withObjectKeys(deps: HandlerDeps, calls: MetaCalls): MetaCalls {
   const { points } = deps.machine
   const ring = keyRingOf(deps.env.security, points)
   const wrapKeys = (operations: readonly holdfast.v1.ObjectOperation[]): void => {
-    for (const { put, copy } of operations) wrapClusterKey(ring, (put ?? copy)?.attributes?.encryption)
+    for (const { put, copy } of operations) {
+      settleKmsKey(deps, put ?? copy)
+      wrapClusterKey(ring, (put ?? copy)?.attributes?.encryption)
+    }
   }
   return {
     ...calls,

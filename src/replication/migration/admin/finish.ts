@@ -5,6 +5,7 @@ import { isWhole, type Shortfall, shortfallOf } from '../../../core/migration/sh
 import { provesEqual } from '../../../core/migration/passes.ts'
 import { quotaSetting, type Translated, unknownOrigins } from '../../../core/migration/settings.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { declareAdvice } from '../../../model/objects/kms.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
 import {
   type Amount,
@@ -16,7 +17,7 @@ import {
 } from '../../../model/replication/migration.ts'
 import { isMigrationPeer } from '../../../model/replication/pairing.ts'
 import { specOf } from '../job.ts'
-import { applyEach, type Refused, sourceSettings } from '../settings.ts'
+import { applyEach, lossOfRefused, type Refused, sourceSettings } from '../settings.ts'
 import {
   changeSpec,
   findMigration,
@@ -110,6 +111,16 @@ async function protect(operator: Operator, job: Job): Promise<Translated & { ref
   return { config, losses: [...losses, loss], refused: others }
 }
 
+/** The cluster does not record which bucket had a name. A caller that may not read the defaults gets no notice. */
+async function lostKmsNames({ store, signal }: Operator): Promise<Loss[]> {
+  const defaults = await store.admin.defaults.get({ signal }).catch(() => undefined)
+  return (defaults?.undeclaredKmsKeys ?? []).map((name) => ({
+    what: `the KMS key ${name} of versions, if this source had it`,
+    why: `they are stored as SSE-S3. For new writes, ${declareAdvice(name)}`,
+    isNotice: true,
+  }))
+}
+
 /** Ending the pairing fences the replicator, and lets clients write. */
 async function release({ store, signal }: Operator, job: Job): Promise<void> {
   const { pairId, hadFeed } = specOf(job)
@@ -146,8 +157,9 @@ export async function finishMigration(
   )
   const proof = specOf(job).proof as EndedPass
   const skipped = await parkedOf(operator, job)
+  const lostNames = await lostKmsNames(operator)
   await store.admin.jobs.remove(job, { signal })
-  const allLosses = [...losses, ...refused.map(({ name, why }) => ({ what: `the setting ${name}`, why }))]
+  const allLosses = [...losses, ...refused.map(lossOfRefused), ...lostNames]
   const shortfall = shortfallOf(
     proof,
     allLosses,

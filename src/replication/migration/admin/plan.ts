@@ -7,7 +7,9 @@ import {
   lossesOfHead,
   type VersionLoss,
 } from '../../../core/migration/losses.ts'
+import { lostKmsKey } from '../../../core/migration/settings.ts'
 import { asStoreError } from '../../../model/errors.ts'
+import { isDeclared, undeclaredMessage } from '../../../model/objects/kms.ts'
 import type { Evidence, Loss } from '../../../model/replication/migration.ts'
 import { sourceName } from '../job.ts'
 import { attempt } from '../pass/attempts.ts'
@@ -78,6 +80,10 @@ export async function planBucket(operator: Operator, given: Route, options: Plan
   return withSource(operator, route, async (open) => {
     await open().probe()
     const { config, losses } = await sourceSettings(open(), { from: route.source.bucket, to: route.bucket }, 'all')
+    const { kmsKeys = [] } =
+      (await operator.store.admin.defaults.get({ signal: operator.signal }).catch(() => undefined)) ?? {}
+    const keyId = config.kms?.keyId
+    const lostKey = keyId === undefined || isDeclared(keyId, kmsKeys) ? [] : [lostKmsKey(undeclaredMessage(keyId))]
     const size = { versions: 0, markers: 0, bytes: 0 }
     const [counter, survey] = [new LossCounter(), new Survey()]
     await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
@@ -91,7 +97,7 @@ export async function planBucket(operator: Operator, given: Route, options: Plan
         if (options.quick || entry.isDeleteMarker) continue
         await add(async () => {
           const head = await attempt({ env, source, signal }, entry, () => source.head(entry))
-          if (head.kind === 'done') counter.add(entry.key, lossesOfHead(head.value))
+          if (head.kind === 'done') counter.add(entry.key, lossesOfHead(head.value, kmsKeys))
           if (head.kind === 'failed') counter.addUnreadable(entry.key, head.reason)
         })
       }
@@ -101,8 +107,8 @@ export async function planBucket(operator: Operator, given: Route, options: Plan
       source: sourceName(route.source),
       ...size,
       isOffSiteCopy: open().restore !== undefined,
-      settings: Object.keys(config),
-      losses: [...losses, ...lossesOfAll],
+      settings: Object.keys(config).filter((name) => name !== 'kms' || lostKey.length === 0),
+      losses: [...losses, ...lostKey, ...lossesOfAll],
       versionLosses: counter.losses,
       evidence: survey.evidence,
       ...(await destinationOf(operator, route)),

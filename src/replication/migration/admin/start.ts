@@ -14,7 +14,7 @@ import {
 import { isMigrationPeer, migrationPeer } from '../../../model/replication/pairing.ts'
 import { withReader } from '../connect.ts'
 import { flowOf, migrationName, restoreOf, sourceName, specOf } from '../job.ts'
-import { applyEach, applyFirst, sourceSettings } from '../settings.ts'
+import { applyEach, applyFirst, lossOfRefused, sourceSettings } from '../settings.ts'
 import { changeSpec, findMigration, isPaired, type Operator, orUndefined, type Route, withSource } from './operator.ts'
 import { recognized } from './restore.ts'
 import { createPairedJob, UnconfirmedJob } from '../../jobs/create.ts'
@@ -142,10 +142,10 @@ export async function startMigration(
   }
   const { feed } = await applyFirst({ store, bucket }, config, signal)
   // Readers can move here before the migration is finished.
-  const { minioCompatible, cors } = config
+  const { minioCompatible, cors, kms } = config
   const forReaders = minioCompatible ? { minioCompatible, ...(cors && { cors }) } : {}
-  const refused = await applyEach({ store, bucket }, forReaders, signal, limitsOrigins)
-  const unset = refused.map(({ name, why }) => ({ what: `the setting ${name}`, why }))
+  const refused = await applyEach({ store, bucket }, { ...forReaders, ...(kms && { kms }) }, signal, limitsOrigins)
+  const unset = refused.map(lossOfRefused)
   // Below cluster version 6, and in a bucket that was MinIO-compatible before.
   if (minioCompatible && !limitsOrigins && !(await store.buckets.get(bucket, { signal })).allowsAllOrigins)
     unset.push(lostOrigins)

@@ -45,8 +45,9 @@ async function makeRoom(parts: CopyParts, { entry, outdated }: Missing): Promise
 }
 
 function objectOf({ encryptsAll }: CopyParts, step: Missing, facts: VersionFacts): ImportedObject {
-  const { contentType, metadata, headers, tags, checksum, isEncrypted } = facts
-  return { version: versionOf(step, isEncrypted || encryptsAll), contentType, metadata, headers, tags, checksum }
+  const { contentType, metadata, headers, tags, checksum, isEncrypted, kms } = facts
+  const version = { ...versionOf(step, isEncrypted || encryptsAll), kms }
+  return { version, contentType, metadata, headers, tags, checksum }
 }
 
 function optionsOf({ signal }: CopyParts): ImportOptions {

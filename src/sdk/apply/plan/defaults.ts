@@ -1,6 +1,7 @@
 /** Plans the cluster's defaults and the periods of undo. */
 
 import type { Field } from '../../../model/document-field.ts'
+import { isDeclared } from '../../../model/objects/kms.ts'
 import { defaultsRequest } from '../../defaults/admin.ts'
 import type { DefaultsChange } from '../../defaults/types.ts'
 import type { Observed } from '../observe.ts'
@@ -9,7 +10,10 @@ import { type Plan, timeText } from './plan.ts'
 
 export function planDefaults(plan: Plan, { defaults }: Wanted, { defaults: before }: Observed): void {
   if (defaults === undefined || before === undefined) return
-  const { field, change: wanted } = defaults
+  const { field } = defaults
+  // Names are only added, so one that the file leaves out is no difference.
+  const added = defaults.change.kmsKeys?.filter((name) => !isDeclared(name, before.kmsKeys)) ?? []
+  const wanted = { ...defaults.change, kmsKeys: [...new Set([...before.kmsKeys, ...added])] }
   const differs = plan.change('update', 'defaults', '')
   const changed = (Object.keys(wanted) as (keyof typeof wanted)[]).filter((name) =>
     differs(name, before[name], wanted[name]),

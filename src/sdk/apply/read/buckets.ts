@@ -127,6 +127,7 @@ const readers: Readers = {
     return { defaultRetention: { mode: required(field, 'mode').choice(retentionModes), ...period } }
   },
   encryption: (field) => (/^(cluster|AES256)$/i.test(field.text()) || flagOf(field) ? 'cluster' : null),
+  kms: (field) => present({ keyId: optionsOf(field, ['keyId']).keyId?.text() }),
   bucketKey: (field) => flagOf(field) || null,
   minioCompatible: (field) => flagOf(field) || null,
   acl: (field) => (field.value === 'private' ? null : field.items().map(readGrant)),

@@ -4,9 +4,10 @@ import { replicaModes } from '../../../model/disks/replica-limit.ts'
 import type { Field } from '../../../model/document-field.ts'
 import { formatScheme, parseScheme } from '../../../model/erasure/scheme.ts'
 import { objectOwnerships } from '../../../model/objects/bucket-config.ts'
+import { checkKmsId } from '../../../model/objects/kms.ts'
 import { checkUndoPeriod } from '../../../model/objects/undo.ts'
 import type { DefaultsChange } from '../../defaults/types.ts'
-import { durationOf, flagOf, membersOf, unlessOff } from './values.ts'
+import { durationOf, flagOf, listOf, membersOf, unlessOff } from './values.ts'
 
 export interface WantedDefaults {
   readonly field: Field
@@ -28,6 +29,11 @@ function readScheme(field: Field): string {
   return field.check(() => formatScheme(parseScheme(text)))
 }
 
+function readKmsName(field: Field): string {
+  const text = field.text()
+  return field.check(() => checkKmsId(text))
+}
+
 export function readDefaults(field: Field): WantedDefaults {
   const names = [
     'undo',
@@ -37,8 +43,12 @@ export function readDefaults(field: Field): WantedDefaults {
     'minioCompatible',
     'virtualHost',
     'erasure',
+    'kmsKeys',
   ] as const
-  const { undo, replicas, objectOwnership, encryption, minioCompatible, virtualHost, erasure } = membersOf(field, names)
+  const { undo, replicas, objectOwnership, encryption, minioCompatible, virtualHost, erasure, kmsKeys } = membersOf(
+    field,
+    names,
+  )
   const change = {
     replicas: replicas?.choice(replicaModes),
     objectOwnership: unlessOff(objectOwnership, (one) => one.choice(objectOwnerships)),
@@ -46,6 +56,7 @@ export function readDefaults(field: Field): WantedDefaults {
     minioCompatible: minioCompatible && flagOf(minioCompatible),
     virtualHost: virtualHost && flagOf(virtualHost),
     erasure: unlessOff(erasure, readScheme),
+    kmsKeys: kmsKeys && listOf(kmsKeys).map(readKmsName),
   }
   return { field, change, undoMs: undo && readPeriod(undo) }
 }

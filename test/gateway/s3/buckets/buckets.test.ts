@@ -133,7 +133,7 @@ describe('S3 buckets', () => {
         '<VersioningConfiguration><Status>Enabled</Status><MfaDelete>Enabled</MfaDelete></VersioningConfiguration>',
         '501 NotImplemented',
       ],
-      ['encryption', sse('<SSEAlgorithm>aws:kms</SSEAlgorithm>'), '501 NotImplemented'],
+      ['encryption', sse('<SSEAlgorithm>aws:kms:dsse</SSEAlgorithm>'), '501 NotImplemented'],
       [
         'encryption',
         sse('<SSEAlgorithm>AES256</SSEAlgorithm><KMSMasterKeyID>k</KMSMasterKeyID>'),

@@ -69,6 +69,16 @@ describe('S3 POST forms', () => {
     expect(file.equals(await object.bytes())).to.equal(true)
   })
 
+  it('name a KMS key', async () => {
+    await kit.store.admin.defaults.set({ kmsKeys: ['app'] })
+    const sse = 'x-amz-server-side-encryption'
+    const named = (id: string): Fields => ({ [sse]: 'aws:kms', [`${sse}-aws-kms-key-id`]: id })
+    expect((await post(signed({ key: 'a', ...named('app') }))).headers).to.include(named('app'))
+    expect((await kit.store.head(bucket, 'a')).kms).to.eql({ keyId: 'app' })
+    expect((await post(signed({ key: 'a', ...named('other') }))).code).to.equal('KMS.NotFoundException')
+    expect((await post(signed({ key: 'a', ...named('app\r\nx: y') }))).code).to.equal('InvalidArgument')
+  })
+
   it('obey the request limit of their signer', async () => {
     const key = await kit.store.access.users.add('limited', { policies: ['readwrite'] })
     await kit.store.usage.setLimit('limited', 1)

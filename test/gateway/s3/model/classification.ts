@@ -203,10 +203,10 @@ export const storedMembers: readonly string[] = [
   ...members('CreateBucketConfiguration', 'LocationConstraint'),
 ]
 
-export const storedValues = values(
-  'StorageClass',
-  'REDUCED_REDUNDANCY STANDARD_IA ONEZONE_IA INTELLIGENT_TIERING GLACIER_IR',
-)
+export const storedValues: readonly string[] = [
+  ...values('StorageClass', 'REDUCED_REDUNDANCY STANDARD_IA ONEZONE_IA INTELLIGENT_TIERING GLACIER_IR'),
+  ...values('ServerSideEncryption', 'aws:kms'),
+]
 
 /** Each applies only together with a feature that is refused, or repeats what another member says. */
 export const withoutEffect: readonly string[] = [
@@ -246,8 +246,9 @@ export const refusals: readonly (readonly [RegExp, readonly string[]])[] = [
       ...members('DefaultRetention', 'DefaultEventHold'),
     ],
   ],
-  [/^501 NotImplemented KMS/, values('ServerSideEncryption', 'aws:kms aws:kms:dsse')],
+  [/^501 NotImplemented DSSE-KMS/, values('ServerSideEncryption', 'aws:kms:dsse')],
   [/^400 .*(encryption method|SSEAlgorithm must be)/, values('ServerSideEncryption', 'aws:fsx aws:backup')],
+  // Without `aws:kms`. With it, ../objects/kms.test.ts has them.
   [
     /^400 InvalidArgument .*aws:kms/,
     [

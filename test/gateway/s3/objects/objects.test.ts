@@ -140,7 +140,7 @@ describe('S3 objects', () => {
         ['400 IncompleteBody', chunked(4), framed],
         ['400 IncompleteBody', chunked(2), framed],
         ['400 InvalidStorageClass', { 'x-amz-storage-class': 'GLACIER' }],
-        ['501 NotImplemented', { 'x-amz-server-side-encryption': 'aws:kms' }],
+        ['501 NotImplemented', { 'x-amz-server-side-encryption': 'aws:kms:dsse' }],
         ['400 InvalidRedirectLocation', { 'x-amz-website-redirect-location': 'b' }],
         ['400 InvalidRequest', { 'x-amz-object-lock-legal-hold': 'ON' }],
       ]

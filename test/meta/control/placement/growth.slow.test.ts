@@ -150,6 +150,8 @@ describe('replicas that grow', () => {
       encryption: false,
       minioCompatible: false,
       virtualHost: false,
+      kmsKeys: [],
+      undeclaredKmsKeys: [],
       undoMs: 0,
       erasure: null,
     })

@@ -19,7 +19,7 @@ const sameKeys: ReadonlySet<string> = new Set([
   ...words(
     's3:x-amz-',
     `content-sha256 copy-source metadata-directive server-side-encryption server-side-encryption-customer-algorithm
-    storage-class`,
+    server-side-encryption-aws-kms-key-id storage-class`,
   ),
 ])
 /** In MinIO these are empty where Holdfast has no value. */

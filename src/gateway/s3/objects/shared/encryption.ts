@@ -1,16 +1,22 @@
-/** The headers of server-side encryption: SSE-S3 uses the cluster's key, and SSE-C a key that the client sends. */
+/** The headers of server-side encryption: SSE-S3 and SSE-KMS use the cluster's key, and SSE-C a key that the client sends. */
 
 import { createHash } from 'node:crypto'
 import { S3Error } from '../../../../core/s3/errors.ts'
 import type { RequestHeaders } from '../../../../core/s3/objects/header-text.ts'
-import type { Encryption, ObjectHead } from '../../../../sdk/api/object-types.ts'
+import { defaultKmsName, kmsIdRule, kmsNameOf, minioKmsPrefix } from '../../../../model/objects/kms.ts'
+import type { Encryption, KmsKey, ObjectHead } from '../../../../sdk/api/object-types.ts'
 import type { S3Call } from '../../call.ts'
 
 type Request = Pick<S3Call, 'headers' | 'isTls' | 'isLoopback'>
+type Headers = Record<string, string | undefined>
 
 const sse = 'x-amz-server-side-encryption'
 const keyBytes = 32
-const kmsHeaders = [`${sse}-aws-kms-key-id`, `${sse}-context`]
+const [keyIdHeader, contextHeader, bucketKeyHeader] = [
+  `${sse}-aws-kms-key-id`,
+  `${sse}-context`,
+  `${sse}-bucket-key-enabled`,
+]
 
 function customerHeaders(prefix: string): readonly [algorithm: string, key: string, md5: string] {
   return [`${prefix}-customer-algorithm`, `${prefix}-customer-key`, `${prefix}-customer-key-md5`]
@@ -48,6 +54,27 @@ export function readingKeyOf(request: Request): Uint8Array | undefined {
   return customerKeyOf(request)
 }
 
+/** Go's clients send `null` for no context. */
+function isContext(encoded: string): boolean {
+  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(encoded)) return false
+  try {
+    const context: unknown = JSON.parse(Buffer.from(encoded, 'base64').toString() || '{}')
+    if (typeof context !== 'object' || Array.isArray(context)) return false
+    return Object.values(context ?? {}).every((value) => typeof value === 'string')
+  } catch {
+    return false
+  }
+}
+
+/** The context is checked and then dropped, because no key depends on it. */
+function kmsKeyOf(headers: RequestHeaders): KmsKey {
+  const keyId = headers[keyIdHeader] || defaultKmsName
+  if (kmsNameOf(keyId) === undefined) throw invalid(`${keyIdHeader} must be ${kmsIdRule}`)
+  if (!isContext(headers[contextHeader] ?? ''))
+    throw invalid(`${contextHeader} must be a JSON object of texts, in base64`)
+  return { keyId, bucketKey: headers[bucketKeyHeader]?.toLowerCase() === 'true' }
+}
+
 /** The encryption that a write asks for. Undefined leaves the choice to the bucket. */
 export function encryptionOf(request: Request): Encryption | undefined {
   const method = request.headers[sse]
@@ -55,19 +82,32 @@ export function encryptionOf(request: Request): Encryption | undefined {
   if (method !== undefined && customerKey !== undefined) {
     throw invalid(`A customer-provided key cannot be combined with ${sse}`)
   }
-  if (method?.startsWith('aws:kms')) throw new S3Error('NotImplemented', 'KMS is not supported: use AES256')
+  if (method === 'aws:kms') return { kms: kmsKeyOf(request.headers) }
+  if (method === 'aws:kms:dsse') throw new S3Error('NotImplemented', 'DSSE-KMS is not supported: use aws:kms')
   if (method !== undefined && method !== 'AES256') throw invalid('The encryption method specified is not supported')
-  if (kmsHeaders.some((name) => request.headers[name] !== undefined)) throw invalid(`A KMS key needs ${sse}: aws:kms`)
+  if ((request.headers[keyIdHeader] ?? request.headers[contextHeader]) !== undefined)
+    throw invalid(`A KMS key needs ${sse}: aws:kms`)
   if (customerKey !== undefined) return { customerKey }
   return method === undefined ? undefined : 'cluster'
 }
 
+/** MinIO answers with an ARN. Other stores repeat the id as it was given. */
+async function kmsHeadersOf(call: Pick<S3Call, 'bucket'>, { keyId, bucketKey }: KmsKey): Promise<Headers> {
+  const addsPrefix = kmsNameOf(keyId) === keyId && (await call.bucket()).config.minioCompatible
+  return {
+    [sse]: 'aws:kms',
+    [keyIdHeader]: addsPrefix ? minioKmsPrefix + keyId : keyId,
+    ...(bucketKey === true && { [bucketKeyHeader]: 'true' }),
+  }
+}
+
 /** The cluster keeps no MD5 of a customer's key, so the answer repeats the request's. */
-export function encryptionHeaders(
-  request: RequestHeaders,
-  encryption: ObjectHead['encryption'],
-): Record<string, string | undefined> {
+export async function encryptionHeaders(
+  call: Pick<S3Call, 'headers' | 'bucket'>,
+  { encryption, kms }: Pick<ObjectHead, 'encryption' | 'kms'>,
+): Promise<Headers> {
   if (encryption === undefined) return {}
+  if (kms !== undefined) return kmsHeadersOf(call, kms)
   const [algorithm, , md5] = ownHeaders
-  return encryption === 'cluster' ? { [sse]: 'AES256' } : { [algorithm]: 'AES256', [md5]: request[md5] }
+  return encryption === 'cluster' ? { [sse]: 'AES256' } : { [algorithm]: 'AES256', [md5]: call.headers[md5] }
 }

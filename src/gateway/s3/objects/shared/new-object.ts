@@ -9,6 +9,7 @@ import { labelsVersion, namesLabel, redirectHeader, withLabels } from '../../../
 import { lockOfHeaders } from '../../../../core/s3/objects/lock.ts'
 import { type Described, describedBy } from '../../../../core/s3/objects/metadata.ts'
 import { tagsOfHeader } from '../../../../core/s3/objects/tags.ts'
+import { kmsVersion } from '../../../../model/objects/kms.ts'
 import { storageClassOf } from '../../../../model/objects/storage-class.ts'
 import type { BucketDetails } from '../../../../sdk/api/bucket-types.ts'
 import type { AttributeOptions, Owner, Tags } from '../../../../sdk/api/object-types.ts'
@@ -61,6 +62,7 @@ export async function authorizeNewObject(
   await call.authorize(put)
 
   const encryption = encryptionOf(call)
+  if (typeof encryption === 'object' && 'kms' in encryption) await requireVersion(call, kmsVersion, 'aws:kms')
   const bucket = await call.bucket()
   const owner = ownerOf(call.user, bucket, headers)
   // An ignored ACL is not stored, so no later change of the bucket's settings makes it grant anything.

@@ -44,10 +44,10 @@ export async function expirationOf(
 
 /** The headers of the answer to a write, without the ETag and the checksum, which some operations put in the body. */
 export async function writtenHeaders(call: S3Call, written: WriteResult, tags?: Tags): Promise<ResponseHeaders> {
-  const { key, size, modifiedMs, versionId, encryption } = written
+  const { key, size, modifiedMs, versionId } = written
   return {
     'x-amz-version-id': versionId === nullVersionId ? undefined : versionId,
     'x-amz-expiration': await expirationOf(call, { key, size, modifiedMs, tags }),
-    ...encryptionHeaders(call.headers, encryption),
+    ...(written.encryption && (await encryptionHeaders(call, written))),
   }
 }

@@ -22,6 +22,10 @@ function stampOf({ contentType, size }: { readonly contentType: string; readonly
   return `${contentType} of ${size} bytes`
 }
 
+function kmsKeyOf(seed: number): { readonly keyId: string } | undefined {
+  return seed % 8 === 0 ? { keyId: 'alias/aws/s3' } : undefined
+}
+
 export class ModelledBucket {
   readonly name: string
   readonly #context: Context
@@ -39,7 +43,9 @@ export class ModelledBucket {
   }
 
   put(key: string, seed: number, size: number, way: (typeof putWays)[number] = 'at once'): Promise<void> {
-    const options = { ...limits, contentType: `ageing/${seed}`, metadata: { filler: this.#fillerOf(seed) } }
+    const kms = kmsKeyOf(seed)
+    const described = { contentType: `ageing/${seed}`, metadata: { filler: this.#fillerOf(seed) } }
+    const options = { ...limits, ...described, encryption: kms && { kms } }
     return this.#change('put', key, [stampOf({ ...options, size })], async (store) => {
       const bytes = contentOf(seed, size)
       if (way !== 'in parts')
@@ -118,6 +124,7 @@ export class ModelledBucket {
     if (!found) return
     const { contentType, size, metadata } = found.head
     const seed = Number(contentType.split('/')[1])
+    if (found.head.kms?.keyId !== kmsKeyOf(seed)?.keyId) throw new Error(`${this.name}/${key} has another KMS key`)
     if (metadata['filler'] !== this.#fillerOf(seed)) throw new Error(`${this.name}/${key} has wrong metadata`)
     if (Buffer.compare(await found.bytes(), contentOf(seed, size)) !== 0)
       throw new Error(`${this.name}/${key} has wrong bytes`)

@@ -9,6 +9,8 @@ import type { Facts } from './model.ts'
 export const buckets = { plain: 'plain', locked: 'locked', coded: 'coded', leftOut: 'left-out' } as const
 export const sectorBytes = 512
 export const sectors = 64
+/** Of the key `sse`. */
+export const kmsKey = { keyId: 'alias/aws/s3' } as const
 
 /** The key's name decides on its encryption, so that a reader knows it too. */
 export function customerKeyOf(key: string): Uint8Array | undefined {
@@ -42,6 +44,7 @@ async function readBucket(store: Store, bucket: string, facts: Facts): Promise<v
     if (isDeleteMarker) continue
     const object = await store.get(bucket, key, { versionId, customerKey: customerKeyOf(key) })
     const name = object.head.contentType
+    if (key === 'sse' && object.head.kms?.keyId !== kmsKey.keyId) throw new Error(`${name} has lost its KMS key`)
     const content = contentFact(name, await object.bytes())
     if (isLatest) facts[`${bucket}/${key}`] = content
     if (bucket !== buckets.locked) continue

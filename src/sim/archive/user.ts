@@ -5,7 +5,16 @@ import type { Retention } from '../../model/objects/attributes.ts'
 import type { Volume } from '../../sdk/api/volume-types.ts'
 import { chunkBytes, StoreWorker, type StoreWorkerOptions } from '../clients/store-worker.ts'
 import { drawTuning } from '../clients/volume-client.ts'
-import { attributeFact, buckets, contentFact, customerKeyOf, sectorBytes, sectorFacts, sectors } from './facts.ts'
+import {
+  attributeFact,
+  buckets,
+  contentFact,
+  customerKeyOf,
+  kmsKey,
+  sectorBytes,
+  sectorFacts,
+  sectors,
+} from './facts.ts'
 import type { Facts, Model } from './model.ts'
 
 const keys = ['a', 'b/c', 'sse', 'sse-c']
@@ -94,7 +103,7 @@ export class User extends StoreWorker<UserOptions> {
     const untilMs = env.clock.wallMs() + 400 * 86_400_000
     const retention = isLocked && random.chance(0.3) ? { mode: 'COMPLIANCE' as const, untilMs } : undefined
     const customerKey = customerKeyOf(key)
-    const encryption = key === 'sse' ? ('cluster' as const) : customerKey && { customerKey }
+    const encryption = key === 'sse' ? { kms: kmsKey } : customerKey && { customerKey }
     const options = { contentType: name, retention, encryption }
     const content = contentFact(name, bytes)
     const own = { [`version ${name}`]: `${key} ${content}`, [`attributes of ${name}`]: attributeFact(options) }

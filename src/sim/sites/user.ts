@@ -86,10 +86,11 @@ export class User extends StoreWorker<UserOptions> {
       ...(this.#hasLock && random.chance(0.1) ? { legalHold: true } : {}),
       ...(this.#hasLock && random.chance(0.25) ? { retention: this.#retention() } : {}),
     }
+    const kind = bytes.length % 2 === 0 ? ('cluster' as const) : { kms: { keyId: 'default' } }
     const options = {
       ...attributes,
       contentType: name,
-      encryption: random.chance(0.1) ? ('cluster' as const) : undefined,
+      encryption: random.chance(0.1) ? kind : undefined,
     }
     // Two small parts are the cheapest object that becomes a stripe.
     const hasParts = random.chance(ledger.plan.a.hasStripes || ledger.plan.b.hasStripes ? 0.3 : 0.03)

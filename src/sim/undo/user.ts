@@ -43,7 +43,8 @@ export class UndoUser {
   async put(store: Store, key: string): Promise<void> {
     const random = this.#random
     const bytes = random.bytes(random.chance(0.05) ? 0 : 100 + random.below(2000))
-    const encryption = random.chance(0.4) ? ('cluster' as const) : undefined
+    const kind = bytes.length % 2 === 0 ? ('cluster' as const) : { kms: { keyId: 'default' } }
+    const encryption = random.chance(0.4) ? kind : undefined
     const options = { contentType: contentTypeOf(bytes), encryption }
     if (bytes.length === 0 || random.chance(0.5)) return void (await store.put(this.bucket, key, bytes, options))
     // Two small parts are the cheapest object that becomes a stripe.

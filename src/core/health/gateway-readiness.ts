@@ -30,7 +30,7 @@ export interface Reach {
 
 export interface Round {
   readonly own: Reach
-  /** Fewer than half of the meta nodes answered. */
+  /** Fewer than half of the meta nodes answered, or half of them and no leader. */
   readonly isInMinority: boolean
   /** The leader hears from a storage node. */
   readonly isStorageUp: boolean

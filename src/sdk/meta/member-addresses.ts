@@ -14,15 +14,22 @@ export class MemberAddresses {
   readonly #hosts: ReadonlySet<string>
   #learned: readonly string[] = []
   #clusterId = ''
+  #count: number
 
   constructor(seeds: readonly string[]) {
     this.#seeds = seeds
+    this.#count = new Set(seeds).size
     this.#hosts = new Set(seeds.map(hostOf))
   }
 
   /** The newest first. None is a seed. */
   get learned(): readonly string[] {
     return this.#learned
+  }
+
+  /** The number of full members. It starts as that of the seeds, because a process that has all gets no list. */
+  get count(): number {
+    return this.#count
   }
 
   get all(): string[] {
@@ -35,6 +42,7 @@ export class MemberAddresses {
     const listed = members.flatMap(({ addresses }) => this.#usable(addresses))
     this.#learned = [...new Set([...listed, ...earlier])].slice(0, learnedMax)
     this.#clusterId = clusterId
+    this.#count = members.length
   }
 
   /** True if a reply with this cluster id comes from another cluster than the learned addresses. */

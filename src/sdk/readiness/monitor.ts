@@ -120,9 +120,12 @@ export class ReadinessMonitor {
     // An older node may be the leader. The gateway's heartbeat finds out.
     const own = { hasLeader: leader !== undefined || answers.some(({ isOlder }) => isOlder), ...this.#storageReach() }
     const others = replies.flatMap((reply) => reply.others)
+    const isFew = asked.length >= this.#seeds.length && 2 * answers.length < this.#seeds.length
+    // When the link between two servers is cut, each reaches half of the members. Only one has the witness's vote.
+    const isLosingHalf = !own.hasLeader && 2 * answers.length === this.#parts.members?.count
     this.#judge({
       own,
-      isInMinority: asked.length >= this.#seeds.length && 2 * answers.length < this.#seeds.length,
+      isInMinority: isFew || isLosingHalf,
       isStorageUp: this.#storage?.nodes.some(({ isUp }) => isUp) === true,
       others,
     })

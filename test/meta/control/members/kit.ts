@@ -4,6 +4,8 @@ import { expect } from 'chai'
 import type { StoreError } from '../../../../src/model/errors.ts'
 import type { PutOptions, Store } from '../../../../src/sdk/api/types.ts'
 import { createClient } from '../../../../src/sdk/client.ts'
+import { MemberAddresses } from '../../../../src/sdk/meta/member-addresses.ts'
+import { ReadinessMonitor } from '../../../../src/sdk/readiness/monitor.ts'
 import { History } from '../../../../src/sim/check/history.ts'
 import { Invariants } from '../../../../src/sim/check/invariants.ts'
 import type { Timers } from '../../../../src/sim/cluster/meta-config.ts'
@@ -67,6 +69,22 @@ export class Servers extends SimRun {
   connect(): Store {
     const meta = ['10.0.0.1:7400', '10.0.0.2:7400']
     return createClient(this.env(bystander('client')), { meta, chunkBytes: 64 * 1024, retryMs: 60_000 })
+  }
+
+  /** The readiness probes of a gateway that a balancer checks. `changes` gets each new verdict. */
+  async gateway(id: string, meta: readonly string[]) {
+    const host = bystander(`gateway-${id}`)
+    const [env, members] = [this.env(host), new MemberAddresses(meta)]
+    await this.wait(createClient(env, { meta, members }).buckets.list())
+    const changes: string[] = []
+    const onChange = (unready = 'ready'): void => void changes.push(unready)
+    const monitor = new ReadinessMonitor(env, { meta, members, identity: { id, startedMs: 1 }, needed: 2, onChange })
+    const check = (): void => {
+      monitor.checked()
+      env.clock.after(500, check)
+    }
+    check()
+    return { host, changes }
   }
 
   /** The newest machine of that name. */

@@ -1,6 +1,7 @@
 /** Two servers and a witness machine: growing, shrinking and replacing, with the real nodes in virtual time. */
 
 import { expect } from 'chai'
+import { defaultSettings } from '../../../../src/sim/pair/scenario.ts'
 import { placeOf, Servers } from './kit.ts'
 
 describe('a witness machine', () => {
@@ -15,6 +16,40 @@ describe('a witness machine', () => {
       await servers.voters('a', 'b', 'w')
       await servers.healthy()
     }
+  })
+
+  for (const seeds of ['b', 'ab']) {
+    it(`takes only the gateway without a leader out when the servers' link is cut, with the seeds ${seeds}`, async () => {
+      const servers = await Servers.withWitness(defaultSettings)
+      const [a, b] = [servers.machine('a'), servers.machine('b')]
+      const meta = seeds.split('').map((name) => servers.machine(name).address)
+      const [ofA, ofB] = [await servers.gateway('a', [a.address, b.address]), await servers.gateway('b', meta)]
+      await servers.pass(5000)
+      for (const own of [...a.processes, ofA.host]) {
+        for (const other of [...b.processes, ofB.host]) {
+          servers.net.drop(own, other)
+          servers.net.drop(other, own)
+        }
+      }
+      await servers.pass(1600)
+      expect([ofA.changes, ofB.changes]).to.eql([[], ['meta']])
+      await servers.pass(5000)
+      expect([ofA.changes, ofB.changes]).to.eql([[], ['meta']])
+    })
+  }
+
+  it('takes no gateway out for the election after a power cut, or for a short stall of the survivor', async () => {
+    const servers = await Servers.withWitness(defaultSettings)
+    const [a, b] = [servers.machine('a'), servers.machine('b')]
+    const { changes } = await servers.gateway('b', [a.address, b.address])
+    await servers.pass(5000)
+    for (const host of a.processes) host.paused = true
+    await servers.pass(5000)
+    b.meta!.host.paused = true
+    await servers.pass(700)
+    servers.world.resume(b.meta!.host)
+    await servers.pass(3000)
+    expect(changes).to.eql([])
   })
 
   it('gives way to a third server and returns for it, and three members vote all the time (server rule 9)', async () => {
@@ -42,6 +77,34 @@ describe('a witness machine', () => {
       /remove c: the other machines cannot hold all replicas of 4 chunks: add disks to the others or join another/,
     )
     await servers.voters('a', 'b', 'c')
+  })
+
+  it('does not let the third server go if the stripes would not fit on two', async () => {
+    const servers = await Servers.of('a')
+    const { fleet, store } = servers
+    for (const name of 'bc') await servers.wait(fleet.join(placeOf(name), { storageCount: 2 }))
+    await servers.voters('a', 'b', 'c')
+    await servers.joinWitness('w')
+    await servers.healthy()
+    await servers.wait(store.erasure.set('photos', '2+2', { afterMs: 0 }))
+    await servers.wait(
+      store.put(
+        'photos',
+        'large',
+        new Uint8Array(8 * 64 * 1024).map((_, at) => at % 251),
+      ),
+    )
+    await servers.eventually('it is coded', async () => (await store.erasure.status()).codedBytes > 0)
+    expect(await servers.refusal(store.admin.machines.remove('c'))).to.match(
+      /remove c: .*bucket photos uses erasure coding 2\+2, which needs 4 \w+, but 3 would be left/,
+    )
+    await servers.voters('a', 'b', 'c')
+
+    await servers.wait(store.erasure.off('photos'))
+    await servers.pass(300_000)
+    await servers.wait(store.admin.machines.remove('c'))
+    await servers.voters('a', 'b', 'w')
+    await servers.expectReadable()
   })
 
   it('keeps the quorum while a dead server is replaced, before or after its removal', async () => {

@@ -26,6 +26,8 @@ const unheardMs = 5000
 const cutOffMemoryMs = 5000
 /** A packet may be lost, and Linux answers only one in 0.5 s on a connection. */
 const resetPausesMs = [0, 600, 1400]
+/** The remaining holder announces the address once a second. Until then, the clients' answers do not reach it. */
+const ownResetPausesMs = [0, 550, 550, 550, 1400]
 const releaseMs = 1000
 
 export class Candidacy {
@@ -237,7 +239,7 @@ export class Candidacy {
     this.#env.say(`this machine ${holds ? 'now has' : 'no longer has'} the address ${this.plan.address}`)
     // The first clients may have come before the unit watched for them.
     this.#hasClients = holds
-    if (holds) this.#spawn(this.#shareClients())
+    this.#spawn(holds ? this.#shareClients() : this.#resetOwnClients())
     this.#spawn(this.#resetClients())
     this.#act()
   }
@@ -261,6 +263,16 @@ export class Candidacy {
       await delay(this.#env.clock, pauseMs)
       if (this.#isClosed || !this.#unit.holds) return
       this.#unit.reset(this.#peers.connections)
+    }
+  }
+
+  /** Across a cut link, the remaining holder has not heard of the connections that this machine has accepted. */
+  async #resetOwnClients(): Promise<void> {
+    const open = await this.#env.network.connections(this.plan.address, this.#env.gateway.ports)
+    for (const pauseMs of open.length > 0 ? ownResetPausesMs : []) {
+      await delay(this.#env.clock, pauseMs)
+      if (this.#isClosed || this.#unit.holds) return
+      this.#unit.reset(open)
     }
   }
 }

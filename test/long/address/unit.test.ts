@@ -131,6 +131,25 @@ for (const [family, prefix, suffix] of [
       await untilHas(a, false)
     })
 
+    it('lets a holder that the other cannot hear reset its own client after it has given the address up', async () => {
+      await network.isolate([a.machine, b.machine], 'on')
+      await a.ask('', /^state 1/)
+      // Both announce the address in turn, so only a's own report shows who has the connection.
+      const socket = await until('a has a client', async () => {
+        const dialed = (await dialer.dial(address, 7480)).on('error', () => undefined)
+        await pause(100)
+        return !dialed.destroyed && a.lines.includes(`client 7480 ${prefix}3 ${dialed.localPort}`) ? dialed : undefined
+      })
+      const failed = once(socket, 'error')
+      await a.ask('lease 99000 0 0', /^state 0/)
+      expect(socket.destroyed).to.equal(false)
+      const repeated = setInterval(() => a.socket.write(`reset 7480 ${prefix}3 ${socket.localPort}\n`), 550)
+      const outcome = await Promise.race([failed, pause(5000)]).finally(() => clearInterval(repeated))
+      expect(String(outcome)).to.contain('ECONNRESET')
+      await network.isolate([a.machine, b.machine], 'off')
+      await a.ask('lease 99000 100 0', /^state 0/)
+    })
+
     it('lets a new connection wait for the next holder, which takes over when the lease ends', async () => {
       const open = await dialer.dial(address, 7480)
       await b.ask('lease 99000 200 1', /^state 1 1/)

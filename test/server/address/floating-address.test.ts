@@ -40,6 +40,14 @@ describe('the floating address', () => {
     }
   })
 
+  it('resets its own clients when it gives the address up without a word to the others (address rule 5)', async () => {
+    const [site, holder] = await settled()
+    holder.isCutOff = true
+    holder.accept(client, 60_000)
+    const next = await site.pass(5000)
+    expect([[...holder.resets], [...next.resets]]).to.eql([[client], []])
+  })
+
   it('is handed over after the transfers have ended, and new clients are served until then', async () => {
     const [site, holder] = await settled()
     holder.accept(client, 8000)

@@ -28,6 +28,8 @@ export class SimServer {
   readonly connections = new Map<string, number>()
   readonly resets = new Set<string>()
   readonly checks = { active: 0, passive: 0 }
+  /** The connections that the kernel still lists after the address has gone. */
+  stranded: string[] = []
   holds = false
   /** Its own address first, and then its peers. */
   wanted: string[] = []
@@ -80,7 +82,7 @@ export class SimServer {
   #network(): AddressNetwork {
     return {
       interfaces: () => this.interfaces,
-      connections: async () => [...this.connections.keys()],
+      connections: async () => [...this.connections.keys(), ...this.stranded],
       connectUnit: (onLine) => {
         this.onLine = onLine
         const close = (): void => void Object.assign(this, { onLine: undefined, wanted: [] })
@@ -180,6 +182,7 @@ export class SimSite {
       one.holds = holds
       this.moves += Number(holds && !one.isCutOff)
       this.broken += one.connections.size
+      one.stranded = holds ? [] : [...one.connections.keys()]
       one.connections.clear()
       one.tellState()
     }

@@ -148,7 +148,14 @@ export class AddressSite {
     }
     const { accessKeyId, secretAccessKey } = readClusterFile(this.first.dir)!.s3!
     const config = { endpoint: `https://${addressOf(this.address, 7480)}`, region: 'us-east-1', forcePathStyle: true }
-    await ask({ ...config, credentials: { accessKeyId, secretAccessKey }, ...(!retries && { maxAttempts: 1 }) })
+    // This SDK's early TCP keepalives would find a lost connection, which most other clients do not.
+    const requestHandler = { httpsAgent: { keepAliveMsecs: 60_000 } }
+    await ask({
+      ...config,
+      requestHandler,
+      credentials: { accessKeyId, secretAccessKey },
+      ...(!retries && { maxAttempts: 1 }),
+    })
     await fault()
     return ask('stop')
   }

@@ -29,10 +29,15 @@ export class AlertSite extends SimRun implements RecoveryContext {
   readonly #plan: string[]
   #checked = 0
 
-  constructor(options: SimOptions, crypto: Crypto, machines: number, script: AlertScript) {
+  /** `pair`: two servers and a witness. */
+  constructor(options: SimOptions, crypto: Crypto, machines: number | 'pair', script: AlertScript) {
     super(options)
     this.crypto = crypto
-    this.servers = Array.from({ length: machines }, (_, i) => new SimServer(this, i, this.random.pick([1, 2])))
+    const draw = (): number => this.random.pick([1, 2])
+    this.servers =
+      machines === 'pair'
+        ? [2, 2, 0].map((disks, i) => new SimServer(this, i, disks))
+        : Array.from({ length: machines }, (_, i) => new SimServer(this, i, draw()))
     this.#script = script
     this.#plan = [`servers with ${this.servers.map(({ disks }) => disks.length).join('+')} disks`]
   }
@@ -51,7 +56,7 @@ export class AlertSite extends SimRun implements RecoveryContext {
   }
 
   connect(): Store {
-    const meta = this.servers.map(({ address }) => address)
+    const meta = this.servers.flatMap(({ isWitness, address }) => (isWitness ? [] : address))
     return createClient({ ...this.env(bystander('user')), crypto: this.crypto }, { meta })
   }
 

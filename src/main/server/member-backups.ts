@@ -6,9 +6,9 @@ import { createNodeEntropy } from '../../drivers/system/entropy.ts'
 import { createXxHasher } from '../../drivers/system/hasher.ts'
 import { Rehearser } from '../../export/rehearse/rehearser.ts'
 import { addressOf } from '../../model/address.ts'
-import { memberAddresses } from '../../model/enrollment/machines.ts'
+import { type Assignment, memberAddresses } from '../../model/enrollment/machines.ts'
 import type { Env } from '../../ports/env.ts'
-import { type FormerMemberOptions, reportOldFiles } from '../../server/backups/former-member.ts'
+import { type FormerMemberOptions, reportOldFiles, reportOldFilesOnce } from '../../server/backups/former-member.ts'
 import { runKeeper } from '../../server/backups/keep-backups.ts'
 import { MemberBackups } from '../../server/backups/member-backups.ts'
 import { securityFiles } from '../local/security-files.ts'
@@ -49,4 +49,19 @@ export function memberBackups(
       await reportOldFiles(own, { ...options, clusterId, dir, disks, withClient }, signal)
     }
   })
+}
+
+/** For a machine that a restore has left behind. Its meta node is no member there, so it calls as its gateway. */
+export async function reportFiles(
+  env: Pick<Env, 'clock' | 'log' | 'tasks'>,
+  { settings }: Layout,
+  { clusterId, gatewayId, name: machine }: Assignment,
+  { meta, signal }: { readonly meta: readonly string[]; readonly signal: AbortSignal },
+): Promise<void> {
+  if (gatewayId === undefined) return
+  const files = certificateOf(settings, 'gateway', gatewayId)
+  const withClient: FormerMemberOptions['withClient'] = (use) => withOwnClient(env, meta, files, use)
+  const disks = settings.disks.map((path) => diskDirectory(path))
+  const own = { ...env, hasher: await createXxHasher() }
+  await reportOldFilesOnce(own, { clusterId, machine, dir: settings.dir, disks, withClient }, signal)
 }

@@ -7,6 +7,7 @@ import { asStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { taskOf } from '../../ports/tasks.ts'
 import type { Admin } from '../../sdk/api/admin-types.ts'
+import type { CallLimits } from '../../sdk/api/call-limits.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { DiskDirectory } from '../directories.ts'
 import { findBackups } from '../metadata/rebuild-state.ts'
@@ -17,11 +18,25 @@ import { askStandings, type StandingOptions } from './standing.ts'
 /** A disk may be mounted late, and the cluster may be rolled back while this machine runs. */
 const repeatMs = 60_000
 const retryMs = 2000
+const answerMs = 10_000
 
 export interface FormerMemberOptions extends Omit<StandingOptions, 'report'> {
   readonly disks: readonly DiskDirectory[]
   /** Opens a client for the time of `use`. */
   withClient(use: (store: { readonly admin: Pick<Admin, 'deletes'> }) => Promise<unknown>): Promise<unknown>
+}
+
+async function report(disks: readonly BackupDisk[], options: FormerMemberOptions, limits: CallLimits): Promise<void> {
+  if ((await findBackups(disks)).length === 0) return
+  await options.withClient(({ admin }) =>
+    askStandings(disks, { ...options, report: (file) => admin.deletes.report(file, limits) }),
+  )
+}
+
+/** For a machine that is about to stop. Rejects if the leader does not answer. */
+export function reportOldFilesOnce(env: DiskEnv, options: FormerMemberOptions, signal: AbortSignal): Promise<void> {
+  const disks = options.disks.map((directory) => new BackupDisk({ ...env, signal }, directory))
+  return report(disks, options, { signal, timeoutMs: answerMs })
 }
 
 /** Resolves when `signal` aborts. Never rejects. */
@@ -35,11 +50,7 @@ export async function reportOldFiles(
   while (!signal.aborted) {
     let waitMs = repeatMs
     try {
-      if ((await findBackups(disks)).length > 0) {
-        await options.withClient(({ admin }) =>
-          askStandings(disks, { ...options, report: (report) => admin.deletes.report(report, { signal }) }),
-        )
-      }
+      await report(disks, options, { signal })
       task.succeeded()
     } catch (error) {
       task.failed(error)

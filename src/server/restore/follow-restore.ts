@@ -39,6 +39,8 @@ export interface FollowerParts {
   readonly say: (line: string) => void
   /** Creates a token at these members with the machine's own credentials, and joins with it. No node is running. */
   rejoin(addresses: readonly string[]): Promise<void>
+  /** Reports the machine's backups and journals to these members. */
+  reportFiles(addresses: readonly string[], signal: AbortSignal): Promise<void>
   /** Creates the preset buckets and applies the file of `--apply`, as a start does. */
   applyPresets?(addresses: readonly string[], signal: AbortSignal): Promise<void>
 }
@@ -106,15 +108,20 @@ export class RestoreFollower {
     if (news === undefined) throw failure
     if (await this.#mustRestart(news, state.current.incarnation ?? before)) return news
     if (await this.#isCovered(news).catch(() => false)) return news
-    await this.#checkNotOutdated(news)
+    await this.#checkNotOutdated(news, signal)
     throw failure
   }
 
-  async #checkNotOutdated({ incarnation }: News): Promise<void> {
-    const { data, state } = this.#parts
+  async #checkNotOutdated({ incarnation, members }: News, signal: AbortSignal): Promise<void> {
+    const { env, data, state } = this.#parts
     await checkNotOutdated(data, incarnation).catch(async (error: unknown) => {
       // The operator may now choose this machine's history, which must then win.
       await state.update({ seenIncarnation: incarnation }).catch(() => undefined)
+      // Its storage nodes may never have registered, and the restored cluster would then know of no later changes.
+      const addresses = members.map(({ address }) => address)
+      await this.#parts.reportFiles(addresses, signal).catch((cause: unknown) => {
+        env.log.warn('backups not reported', { reason: asStoreError(cause, 'report the backups').message })
+      })
       throw error
     })
   }
@@ -209,7 +216,7 @@ export class RestoreFollower {
     const own = await this.#ownIncarnation()
     if (incarnation > (own ?? incarnation) && ++this.#outdatedRounds === 2) {
       // The machine would have stopped by now, unless the old members are still a majority.
-      await this.#checkNotOutdated(news).catch(({ message }: Error) => this.#parts.say(message))
+      await this.#checkNotOutdated(news, signal).catch(({ message }: Error) => this.#parts.say(message))
     }
     if (!news.isAdmitted || incarnation < (known ?? 0) || incarnation !== (own ?? incarnation)) return false
     const isRestored = incarnation > (known ?? 1)

@@ -5,7 +5,7 @@ import { memberAddresses } from '../../model/enrollment/machines.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { createClient } from '../../sdk/client.ts'
 import { Alerter } from '../../server/alerts/alerter.ts'
-import { reportOldFiles } from '../../server/backups/former-member.ts'
+import { reportOldFiles, reportOldFilesOnce } from '../../server/backups/former-member.ts'
 import { runKeeper } from '../../server/backups/keep-backups.ts'
 import { MemberBackups } from '../../server/backups/member-backups.ts'
 import { MachineDisks } from '../../server/disks/machine-disks.ts'
@@ -115,11 +115,14 @@ export class ServerCommand {
     const parts = this.#partsOf(ports, enrollment, plan, () => machine)
     const machine: Machine = new Machine(parts, { ...settings, ...options })
     const rejoin = async ([address = '']: readonly string[]): Promise<void> => void (await joinCluster(ports, address))
+    const reportFiles = (meta: readonly string[], signal: AbortSignal): Promise<void> => {
+      const store = createClient(env, { meta, sessions: false })
+      const files = { clusterId: assignment.clusterId, machine: assignment.name, dir: data.path, disks: ports.disks }
+      return closeAfter(store, reportOldFilesOnce(env, { ...files, withClient: (use) => use(store) }, signal))
+    }
+    const follower = new RestoreFollower({ env: ports.security, data, state, enrollment, say, rejoin, reportFiles })
     try {
-      return await new RestoreFollower({ env: ports.security, data, state, enrollment, say, rejoin }).run(
-        machine,
-        ports.signal,
-      )
+      return await follower.run(machine, ports.signal)
     } catch (error) {
       if (isStoreError(error) && error.code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })
       if (isStoreError(error) && error.details.reason === 'key-revoked') await state.update({ refusal: 'revoked' })

@@ -88,9 +88,7 @@ describe('holdfast server: alternating failures beside a witness', function () {
     expect((await alpha.s3('GET', '/pair/lost')).status).to.equal(404)
     await until('bravo says so', () => bravo.running.output().includes('may hold changes that the cluster has lost'))
     await put(alpha, 'new')
-    await until('deletes are held', async () =>
-      expect(await alpha.ok('deletes status')).to.match(/of machine bravo .* that the metadata lacks/),
-    )
+    expect(await alpha.ok('deletes status')).to.match(/journal .* of machine bravo .* that the metadata lacks/)
     await runCli(['export', '--disk', bravo.disk, '--into', machine.path('out')])
     expect(existsSync(join(machine.path('out'), 'pair', 'lost'))).to.equal(true)
   })

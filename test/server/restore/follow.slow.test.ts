@@ -1,24 +1,28 @@
-/** Simulated servers that follow a restore whose leader goes away, as that of `--restore` does before its machine starts. */
+/** Simulated servers that hear of a restore on another machine. The leader of `--restore` goes away before its machine starts. */
 
 import { expect } from 'chai'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { AlertSite } from '../../../src/sim/alerts/site.ts'
+import { bucket } from '../../../src/sim/recovery/context.ts'
 import type { SimServer } from '../../../src/sim/recovery/server.ts'
 import type { SimProcess } from '../../../src/sim/world/clock.ts'
 import { enrollmentMethods } from '../../../src/wire/methods.ts'
 import { turns } from '../../../tools/turns.ts'
+import { onPair } from '../../support/server/pair.ts'
 
-/** While `drops` is true, machine c loses those of its requests that ask for the restore status, or those that do not. */
-function dropRequests(site: AlertSite, drops: (asksRestoreStatus: boolean) => boolean): void {
+/** New processes lose the requests for which `drops` is true. */
+function dropRequests(
+  site: AlertSite,
+  drops: (host: SimProcess, isCheckIn: boolean, request: unknown) => boolean,
+): void {
   const connect = site.net.client.bind(site.net)
   site.net.client = (host: SimProcess) => {
     const client = connect(host)
     const open = client.open.bind(client)
     client.open = (address, method) => {
       const stream = open(address, method)
-      if (host.id !== 'c' || method.path !== enrollmentMethods.checkIn.path) return stream
       const send = stream.send.bind(stream)
-      stream.send = (request) => drops(Object(request).asksRestoreStatus === true) || send(request)
+      stream.send = (request) => drops(host, method.path === enrollmentMethods.checkIn.path, request) || send(request)
       return stream
     }
     return client
@@ -57,7 +61,10 @@ async function follow(isKnown: boolean, hearsBy: 'refusal' | 'question'): Promis
     const { nodes } = await site.withStore(({ admin }) => admin.status())
     expect(nodes.map(({ id }) => id)).to.have.members(['a', 'b', 'c'])
   })
-  dropRequests(site, (asks) => isRestored && asks === (hearsBy === 'refusal'))
+  dropRequests(site, ({ id }, isCheckIn, request) => {
+    const asks = Object(request).asksRestoreStatus === true
+    return isRestored && id === 'c' && isCheckIn && asks === (hearsBy === 'refusal')
+  })
   await site.run()
   return site.servers[2]!.lines.join('\n')
 }
@@ -74,4 +81,26 @@ describe('a machine whose restored leader goes away', () => {
   it('waits for that leader in order to join again', async () => {
     expect(await follow(false, 'question')).to.include('waits for the restored cluster')
   })
+})
+
+describe('a server whose later changes a restore has left behind', () => {
+  it('shows them to the restored cluster before it stops (history rule 1)', () =>
+    onPair(async (site, [a, b]) => {
+      await a.end('power cut')
+      await site.withStore((store) => store.put(bucket, 'later', 'only on b'))
+      await b.end('stop')
+      a.start({ start: 'restore' })
+      await a.untilEnded()
+      a.start()
+      while (!a.isReady) await site.sleep(500)
+
+      // The refusal of its check-in arrives before its nodes and its backups have reached the leader.
+      const runsNodes = (): boolean => b.processes.some((one) => one !== b.mainProcess)
+      dropRequests(site, (host, isCheckIn) => b.processes.includes(host) && !isCheckIn && runsNodes())
+      b.start()
+      await b.untilEnded()
+      expect(b.failure).to.contain('may hold changes that the cluster has lost')
+      const { evidence = [] } = await site.withStore(({ admin }) => admin.deletes.status())
+      expect(evidence.map(({ kind, machine }) => `${kind} of ${machine}`)).to.include('journal of b')
+    }))
 })

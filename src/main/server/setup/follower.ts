@@ -9,6 +9,7 @@ import { applyStartFile } from '../apply-file.ts'
 import type { CheckedStart } from '../checks/start.ts'
 import { certificateOf } from '../child-arguments.ts'
 import type { MachineContext } from '../machine-parts.ts'
+import { reportFiles } from '../member-backups.ts'
 import { createBuckets, openAsAdmin } from '../presets.ts'
 
 /** A member's certificate or the admin key could create a token at any time, so this gives the machine no new right. */
@@ -49,6 +50,7 @@ export function composeFollower(
     enrollment,
     say,
     rejoin: (meta) => rejoin(checked, enrollment, meta, stopping),
+    reportFiles: (meta, signal) => reportFiles(context.env, checked.layout, enrollment.assignment, { meta, signal }),
     applyPresets: async (meta, signal) => {
       if (enrollment.assignment.gatewayId === undefined) return
       await createBuckets(presets, () => openAsAdmin(dir, meta), state, say, signal)

@@ -1,10 +1,12 @@
-/** Mutants of pair rules 7 and 8: who may vote beside a witness, and who overrules it. */
+/** Mutants of pair rules 7 to 9: who may vote beside a witness, and who overrules it. */
 
 import { type Finder, type Mutant, mutant } from '../mutant.ts'
 
 const prepare: Finder = { by: 'test', file: 'test/server/metadata/prepare.test.js' }
 const members: Finder = { by: 'test', file: 'test/meta/control/members/witness.test.js' }
 const overrule: Finder = { by: 'test', file: 'test/server/restore/overrule-witness.test.js' }
+const chooser: Finder = { by: 'test', file: 'test/core/machines/choose-members.test.js' }
+const choose = 'core/machines/choose-members.js'
 const service = 'meta/raft/service.js'
 
 export const witnessVotes: readonly Mutant[] = [
@@ -14,7 +16,7 @@ export const witnessVotes: readonly Mutant[] = [
     prepare,
     ["config.members.every(({ role }) => role === 'voter')", 'true'],
   ),
-  mutant('witness: an empty one is not replaced', 'core/machines/choose-members.js', members, [
+  mutant('witness: an empty one is not replaced', choose, members, [
     'machine.isLost ? memberOf',
     'machine.isLost && !machine.isWitness ? memberOf',
   ]),
@@ -32,4 +34,30 @@ export const witnessVotes: readonly Mutant[] = [
     'throw overruledError()',
     '',
   ]),
+  mutant(
+    'witness: the server that a restore has overruled stops without reporting its changes',
+    'server/restore/follow-restore.js',
+    { by: 'test', file: 'test/server/restore/follow.slow.test.js' },
+    ['this.#parts.reportFiles(addresses, signal)', 'Promise.resolve()'],
+  ),
+  mutant('witness: it joins beside any number of servers', choose, chooser, [
+    'stayingVoters(facts).length === 2 && ',
+    '',
+  ]),
+  mutant('witness: it keeps its vote beside a third server', choose, chooser, [
+    '...(witness && { replaces: witness.id })',
+    '',
+  ]),
+  mutant('witness: the server that leaves keeps its vote beside it', choose, chooser, [
+    '...(leaving && { replaces: leaving.id })',
+    '',
+  ]),
+  mutant('witness: it replaces the leader', choose, chooser, ['if (leaving?.id === facts.leader)', 'if (false)']),
+  mutant('witness: an empty one joins while a server is down', choose, chooser, ['spareOf(staying) < 0 || ', '']),
+  mutant('witness: a spare replaces one that is briefly down', choose, chooser, [
+    '(witness.downMs ?? 0) >= replaceAfterMs',
+    'witness.downMs !== undefined',
+  ]),
+  mutant('witness: it becomes a full member', choose, chooser, ['!one.isWitness && isFree(one)', 'isFree(one)']),
+  mutant('witness: it stays beside the only server', choose, members, ['isReplaced || isUseless', 'isReplaced']),
 ]

@@ -7,18 +7,21 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { expect } from 'chai'
 import type { ErasureStatus } from '../../../src/sdk/api/erasure-types.ts'
 import { sha256 } from '../../support/content.ts'
+import type { Key } from '../../support/endpoint/sdk-client.ts'
 import { printedKey } from '../../support/guides/guide.ts'
 import type { Host } from '../../support/guides/host.ts'
 import { Site } from '../../support/guides/site.ts'
 import type { OtherStore } from '../../support/peers/minio-machine.ts'
+import { release050, release060 } from '../../support/released.ts'
 import { Application } from './application.ts'
+import { BusyVolume, busyVolumeBytes } from './busy-volume.ts'
 import {
   addMachine,
   breakDrive,
   dataDirectory,
   fillDrives,
   insertDrive,
-  installOf050,
+  installOf,
   installOfThisBuild,
   needsDrives,
   percentsUsed,
@@ -44,6 +47,7 @@ needs.describe("long: a team's first year", () => {
   let site: Site
   let team: Team
   let vault: OtherStore
+  let office: Key
   let hasFailed = false
 
   before(async () => {
@@ -80,6 +84,28 @@ needs.describe("long: a team's first year", () => {
     await site.untilProbe('readyz', ['127.0.0.1:11809'])
   }
 
+  async function roll(install: Readonly<Record<string, string>>): Promise<void> {
+    const upgrade = new Page('upgrade')
+    for (const host of team.servers) await host.run(upgrade.command('npm install -g', install))
+    await team.run(upgrade.command('upgrade --roll --yes'))
+    await team.untilHealthy('VERSION_BEHIND')
+    await team.work()
+  }
+
+  /** Follows the printed commands, after all objects of the bucket were deleted. */
+  async function undoDelete(bucket: string): Promise<void> {
+    expect(await team.run(`holdfast ls -r ${bucket}`)).not.to.include('2026/')
+    const list = await team.run(new Page('recover').command('holdfast undo', { photos: bucket }))
+    const plan = await team.run(`! ${/add its id: (.*)/.exec(list)?.[1] ?? expect.fail(list)}`)
+    await team.run(/to do it: (.*)/.exec(plan)?.[1] ?? expect.fail(plan))
+  }
+
+  /** The stripes that the first machine's gateway has written. */
+  async function stripesOfPuts(): Promise<number> {
+    const metrics = await site.own.run(`curl -sSf http://${team.first.address}:8480/metrics`)
+    return Number(/^holdfast_put_stripes_total\S*"written"\S* (\d+)/m.exec(metrics)?.[1] ?? 0)
+  }
+
   async function join(number: number): Promise<Host> {
     const host = await addMachine(site, number)
     const token = await team.first.run(`${server.command('token create > token')}; cat token`)
@@ -98,7 +124,8 @@ needs.describe("long: a team's first year", () => {
     const setUp = ['master-key export master.key', 'mb documents', 'user add office', 'grant office write documents']
     const key = printedKey(await team.run(setUp.map((words) => `holdfast ${words} --dir ${dataDirectory}`).join('\n')))
     await carry('master.key', team.first, site.own)
-    const documents = new Application(team.dialer, 'documents', { accessKeyId: key.id, secretAccessKey: key.secret })
+    office = { accessKeyId: key.id, secretAccessKey: key.secret }
+    const documents = new Application(team.dialer, 'documents', office)
     team.applications['documents'] = documents
     await documents.put(team.endpoint(), { empty: 0, 'Zoë 100% +.txt': 900, scans: 5 * MiB })
     await team.work()
@@ -107,7 +134,7 @@ needs.describe("long: a team's first year", () => {
   it('upgrades to release 0.5.0, one machine at a time', async () => {
     const upgrade = new Page('upgrade')
     for (const host of team.servers) {
-      await host.run(upgrade.block('npm install -g', await installOf050()))
+      await host.run(upgrade.block('npm install -g', installOf(await release050())))
       await site.untilProbe('readyz', [`${host.address}:8480`])
       await team.untilHealthy('VERSION_BEHIND')
       await team.work()
@@ -116,15 +143,48 @@ needs.describe("long: a team's first year", () => {
     await team.expectWhole()
   })
 
-  it('rolls from release 0.5.0 to this build, and turns undo on', async () => {
+  it('rolls from release 0.5.0 to 0.6.0, and turns undo on', async () => {
     const upgrade = new Page('upgrade')
-    for (const host of team.servers) await host.run(upgrade.command('npm install -g', installOfThisBuild()))
-    await team.run(upgrade.command('upgrade --roll --yes'))
-    await team.untilHealthy('VERSION_BEHIND')
-    await team.work()
+    await roll(installOf(await release060()))
     expect(await team.run('holdfast status --summary')).to.match(/a wrong delete +NO [^]*"holdfast upgrade"/)
     expect(await team.run(upgrade.command('holdfast upgrade --yes'))).to.include('from version 5')
     await team.run(upgrade.command('defaults set --undo 7d'))
+    await team.expectWhole()
+  })
+
+  it('serves volumes to a hypervisor, of which one is in use until all machines are lost', async () => {
+    const key = printedKey(await team.run(volumes.block('user add hypervisor', { '1TiB': `${volumeBytes / MiB}MiB` })))
+    await site.own.run(
+      'sudo useradd --system holdfast; sudo mkdir /etc/holdfast; sudo tee /etc/holdfast/ca.pem',
+      team.ca,
+    )
+    const variables = `HOLDFAST_ACCESS_KEY=${key.id}\nHOLDFAST_SECRET_KEY=${key.secret}\n`
+    await site.own.run('umask 077; sudo tee /etc/holdfast/nbd.env', variables)
+    await startNbd()
+    await team.run(volumes.command('volume create vm1 --size 1TiB --dir', { vm1: 'vm2', '1TiB': `${busyVolumeBytes}` }))
+    team.guest = new BusyVolume(site, 'vm2')
+    team.volume = new Uint8Array(volumeBytes)
+    await team.work()
+    await team.run(volumes.command('volume snapshot vm1 monday'))
+    team.snapshots.set('vm1@monday', sha256(team.volume))
+  })
+
+  it('rolls from release 0.6.0 to this build, and then codes the puts of a bucket that had a delay', async () => {
+    const [upgrade, backups] = [new Page('upgrade'), new Application(team.dialer, 'backups', office)]
+    await team.run('holdfast mb backups; holdfast grant office write backups; holdfast erasure set backups 4+2')
+    team.applications['backups'] = backups
+    await backups.put(team.endpoint(), { 'before the roll': MiB })
+    await roll(installOfThisBuild())
+    expect(await team.run(upgrade.command('holdfast upgrade --yes'))).to.include('from version 6')
+    await backups.put(team.endpoint(), { 'with the delay': MiB })
+    expect(await stripesOfPuts()).to.equal(0)
+
+    await team.run(new Page('erasure').command('erasure set photos 4+2', { 'photos 4+2': 'backups 4+2 --after 0s' }))
+    await team.until('a put is coded at once', async () => {
+      await backups.put(team.endpoint(), { 'without the delay': MiB })
+      expect(await stripesOfPuts()).to.be.above(0)
+    })
+    await untilCoded('backups', 3 * MiB)
     await team.expectWhole()
   })
 
@@ -142,7 +202,7 @@ needs.describe("long: a team's first year", () => {
     await videos.createBucket(old)
     await videos.put(old, { holiday: 3 * MiB })
 
-    await team.run(migrate.block('erasure set videos', { '--after 1h': '--after 0s' }))
+    await team.run(migrate.block('erasure set videos'))
     const from = { 'https://minio.example:9000': old.url }
     const copy = ['migrate plan --all', 'migrate start --all'].map((part) => migrate.command(part, from))
     await team.run([exportKey(migrate, old), ...copy].join('\n'))
@@ -157,27 +217,12 @@ needs.describe("long: a team's first year", () => {
   })
 
   it('halves the space of large objects with erasure coding', async () => {
-    const commands = new Page('erasure').block('erasure set photos 4+2', { '--after 1h': '--after 0s' })
+    const commands = new Page('erasure').block('erasure set photos 4+2')
     expect(await team.run(commands)).to.include('any 2 disks, or of 1 machine')
     await team.applications['photos']!.put(team.endpoint(), { '2026/panorama.jpg': 2 * MiB })
     await untilCoded('photos', 2 * MiB)
     await untilCoded('videos', 3 * MiB)
     await team.expectWhole()
-  })
-
-  it('serves a volume to a hypervisor', async () => {
-    const key = printedKey(await team.run(volumes.block('user add hypervisor', { '1TiB': `${volumeBytes / MiB}MiB` })))
-    await site.own.run(
-      'sudo useradd --system holdfast; sudo mkdir /etc/holdfast; sudo tee /etc/holdfast/ca.pem',
-      team.ca,
-    )
-    const variables = `HOLDFAST_ACCESS_KEY=${key.id}\nHOLDFAST_SECRET_KEY=${key.secret}\n`
-    await site.own.run('umask 077; sudo tee /etc/holdfast/nbd.env', variables)
-    await startNbd()
-    team.volume = new Uint8Array(volumeBytes)
-    await team.work()
-    await team.run(volumes.command('volume snapshot vm1 monday'))
-    team.snapshots.set('vm1@monday', sha256(team.volume))
   })
 
   it('adds an alert target and an archive', async () => {
@@ -194,16 +239,20 @@ needs.describe("long: a team's first year", () => {
     await team.expectWhole()
   })
 
-  it('hears of a dead disk, and replaces it', async () => {
+  it('hears of a dead disk, undoes a wrong delete of stripes meanwhile, and replaces the disk', async () => {
     const [recover, host] = [new Page('recover'), site.machine(2)]
     await breakDrive(host, '/disks/a')
     await team.work()
     expect(await untilAlert('DISK_FAILED on machine2'))
       .to.include('/disks/a')
       .and.include('holdfast disk replace')
+    await team.run('holdfast rm -r backups --yes; holdfast rm -r videos --yes')
+    await undoDelete('backups')
+    await team.applications['backups']!.verify(team.endpoint())
     await host.run(recover.command('umount --lazy /disks/a'))
     await insertDrive(host, '/disks/a')
     await host.run(recover.block('disk replace', { ' b:': ' machine2:' }))
+    await undoDelete('videos')
     await team.expectWhole()
     expect(await team.report('disk ls')).to.have.length(6)
   })
@@ -240,14 +289,14 @@ needs.describe("long: a team's first year", () => {
 
   it('takes back the deletion of all objects of a bucket that has never had versions', async () => {
     await team.run('holdfast rm -r documents --yes')
-    expect(await team.run('holdfast ls -r documents')).not.to.include('scans')
-    const list = await team.run(new Page('recover').command('holdfast undo', { photos: 'documents' }))
-    const plan = await team.run(`! ${/add its id: (.*)/.exec(list)?.[1] ?? expect.fail(list)}`)
-    await team.run(/to do it: (.*)/.exec(plan)?.[1] ?? expect.fail(plan))
+    await undoDelete('documents')
     await team.expectWhole()
   })
 
   it('loses all machines, and restores the archive on an empty one with the master key of the first day', async () => {
+    team.snapshots.set('vm2@end', sha256(await team.guest!.stop()))
+    team.guest = undefined
+    await team.run('holdfast volume snapshot vm2 end')
     await team.run(archive.command('archive run --wait'))
     for (const { number } of team.servers) await site.powerOff(number)
     const [restore, host] = [new Page('archive-restore'), await addMachine(site, 5)]
@@ -279,7 +328,7 @@ needs.describe("long: a team's first year", () => {
 
   it('archives to a NAS at 80 % full, and restores onto a machine that the data fills to 80 %', async () => {
     const [directory, documents] = [new Page('archive-directory'), team.applications['documents']!]
-    const scans = Array.from({ length: 31 }, (_, at) => [`scans-${at}`, 16 * MiB] as const)
+    const scans = Array.from({ length: 29 }, (_, at) => [`scans-${at}`, 16 * MiB] as const)
     for (const host of team.servers) await fillDrives(host, 80)
     await documents.put(team.endpoint(), Object.fromEntries(scans))
     const named = { 'add --to': 'add --name nas --to', ' --wait': ' --name nas --wait' }

@@ -6,7 +6,7 @@ import { quoted } from '../../../src/drills/schedule.ts'
 import type { Host } from '../../support/guides/host.ts'
 import { type Site, siteRequirements } from '../../support/guides/site.ts'
 import { type OtherStore, startMinioOn } from '../../support/peers/minio-machine.ts'
-import { release040, release050 } from '../../support/released.ts'
+import { type Release, release040 } from '../../support/released.ts'
 import { requires } from '../../support/requires.ts'
 
 export const dataDirectory = '/var/lib/holdfast'
@@ -90,8 +90,8 @@ function npmStandIn(install: string): Readonly<Record<string, string>> {
 }
 
 /** A copy, because the server must see that npm replaces its files. The fixture has no scripts, so it gets those of this build. */
-export async function installOf050(): Promise<Readonly<Record<string, string>>> {
-  const [{ root }, checkout] = [await release050(), realpathSync('.')]
+export function installOf({ root }: Release): Readonly<Record<string, string>> {
+  const checkout = realpathSync('.')
   const starter = `#!/bin/sh\nexec node ${npmPackage}/dist/src/main/cli.js "$@"\n`
   return npmStandIn(`
     cp -R ${quoted([root])} ${npmPackage}; cd ${npmPackage}

@@ -12,6 +12,7 @@ import { Dialer } from '../../support/endpoint/client.ts'
 import { home, type Host } from '../../support/guides/host.ts'
 import type { Site } from '../../support/guides/site.ts'
 import type { Application, Endpoint } from './application.ts'
+import type { BusyVolume } from './busy-volume.ts'
 import { dataDirectory } from './machines.ts'
 
 export const volumeBytes = 16 * 2 ** 20
@@ -34,6 +35,8 @@ export class Team {
   readonly applications: Record<string, Application> = {}
   /** What vm1 must hold, once it exists. */
   volume: Uint8Array | undefined
+  /** It uses a second volume. */
+  guest: BusyVolume | undefined
   /** The SHA-256 of each snapshot. */
   readonly snapshots = new Map<string, string>()
   #rounds = 0
@@ -107,6 +110,7 @@ export class Team {
       await this.site.own.run(`base64 -d >blocks; ${write}`, Buffer.from(bytes).toString('base64'))
       this.volume.set(bytes, offset)
     }
+    await this.guest?.expectRunning()
     await this.verify()
   }
 

@@ -85,4 +85,12 @@ describe("real processes: MinIO's admin API", () => {
     expect(keys).to.have.length(1)
     expect(json['credentials']).to.include({ accessKey: keys[0]?.accessKeyId, secretKey })
   })
+
+  it('cuts no key loose from the key that made it', async () => {
+    const children = () => machine('one').withStore(({ access }) => access.keys.children('app'))
+    const before = await children()
+    const line = `POST update-service-account?accessKey=${before[0]!.accessKeyId}`
+    expect((await as(root)(line, { newSecretKey: 'another secret' })).result).to.equal('NotImplemented')
+    expect(await children()).to.eql(before)
+  })
 })

@@ -42,6 +42,8 @@ export function evaluate(policies: readonly Policy[], request: AccessRequest): D
       if (statement.isMinio === true || (statement.effect === 'Allow' && decision !== noMatch)) continue
       if (!(statement.effect === 'Deny' ? forbids : applies)(statement, request)) continue
       if (statement.effect === 'Deny') return { reason: 'explicit-deny', policy: name, statement }
+      if (statement.isAdminRights && policies.some(({ deniedRights }) => deniedRights?.includes(request.action)))
+        continue
       decision = { reason: 'allowed', policy: name, statement }
     }
   }

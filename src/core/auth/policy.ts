@@ -10,7 +10,7 @@ import { type ActionEntry, actionWarning, parseAction } from './foreign/actions.
 import { settleKeys } from './foreign/keys.ts'
 import { isOtherService } from './foreign/names.ts'
 import { isObject, itemsOf, type Json, type JsonObject, readJson, refusePolicy } from './json.ts'
-import { isRightsStatement } from './minio/admin-rights.ts'
+import { deniedRights, isRightsStatement } from './minio/admin-rights.ts'
 import { parseMinioClauses } from './minio/clauses.ts'
 import { type Pattern, parsePattern, variablesOf } from './pattern.ts'
 import { arnPrefix, clusterResource, webhookArnPrefix } from './request.ts'
@@ -37,6 +37,8 @@ export interface Statement {
   readonly isExtended: boolean
   /** It has the meaning that it has in MinIO, and minio/evaluate.ts judges it. */
   readonly isMinio?: boolean
+  /** It stands for the `admin:` actions of a policy in MinIO's dialect. */
+  readonly isAdminRights?: boolean
   /** The statement as written, for explaining a decision. */
   readonly source: JsonObject
 }
@@ -50,6 +52,11 @@ export interface Policy {
   readonly isMinio?: boolean
   /** For a key of MinIO's root user, which has another user here: the name that conditions and variables see. */
   readonly rootUser?: string | undefined
+  /**
+   * The actions that its Deny on `admin:` actions takes from the statements with `isAdminRights`, in any policy. Other
+   * statements still allow them, so that a user with an imported Deny and Holdfast's `admin` is not locked out.
+   */
+  readonly deniedRights?: readonly string[]
 }
 
 /** Selects MinIO's dialect. Tools that edit a policy keep its version, but drop an unknown element. */
@@ -108,8 +115,9 @@ function compileMinio(name: string, document: JsonObject, further: readonly stri
   const statements = itemsOf(body ?? refusePolicy(top, 'Statement is missing'), 'Statement').map(
     ([value, at]): Statement => {
       const source = elementsOf(value, at, [...statementElements, ...further])
-      if (further.includes('Principal') ? !isForEveryone(source) : isRightsStatement(source))
-        return parseStatement(source, at)
+      const isOfBucket = further.includes('Principal')
+      if (isOfBucket && !isForEveryone(source)) return parseStatement(source, at)
+      if (!isOfBucket && isRightsStatement(source)) return { ...parseStatement(source, at), isAdminRights: true }
       const effect = effectOf(source, at)
       const clauses = parseMinioClauses(source, at)
       const unused = { actionGroups: [], onAnyResource: [], lackingKeys: [] }
@@ -123,6 +131,7 @@ function compileMinio(name: string, document: JsonObject, further: readonly stri
     readsObject: /ObjectTag(\/|Keys)|s3:VersionId/i.test(JSON.stringify(body)),
     isMinio: true,
     rootUser,
+    deniedRights: deniedRights(statements.map(({ source }) => source)),
   }
 }
 

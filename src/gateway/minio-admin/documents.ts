@@ -1,10 +1,13 @@
 /** Policies as MinIO's clients send and expect them, and as Holdfast stores them. */
 
 import { parseAction } from '../../core/auth/foreign/actions.ts'
+import { counterparts } from '../../core/auth/foreign/names.ts'
 import { isObject, itemsOf, type Json, type JsonObject, readJson, refusePolicy } from '../../core/auth/json.ts'
+import { minioActions } from '../../core/auth/minio/actions.ts'
 import { adminRightsVersion, isRightsStatement, rightsStatements, textsOf } from '../../core/auth/minio/admin-rights.ts'
 import { importPolicy } from '../../core/auth/minio/documents.ts'
 import { contextKey } from '../../core/auth/minio/patterns.ts'
+import { matches, parsePattern } from '../../core/auth/pattern.ts'
 import { minioVersion } from '../../core/auth/policy.ts'
 import { acceptedKey } from '../../core/auth/vocabulary.ts'
 import { quote } from '../../model/names.ts'
@@ -40,6 +43,17 @@ export const cannedPolicies: ReadonlyMap<string, JsonObject> = new Map(
   }),
 )
 
+const actionNames = [...minioActions, ...counterparts.keys()]
+
+/** MinIO compares actions with their case, so an entry that matches only without it would be ignored. */
+function checkCase(action: string, place: string): void {
+  const [exact, folded] = [parsePattern(action, place), parsePattern(action.toLowerCase(), place)]
+  if (actionNames.some((name) => matches(exact, name, {}))) return
+  const meant = actionNames.find((name) => matches(folded, name.toLowerCase(), {}))
+  if (meant !== undefined) refusePolicy(place, `${quote(action)} has the wrong case: write it as in ${meant}`)
+  if (/:[a-z]/.test(action)) refusePolicy(place, `MinIO has no action ${quote(action)}`)
+}
+
 /** An import trusts the names that MinIO has checked. Here, a misspelt Deny would protect nothing. */
 function checkedStatement(value: Json, place: string): JsonObject {
   if (!isObject(value)) refusePolicy(place, 'expected an object')
@@ -47,9 +61,8 @@ function checkedStatement(value: Json, place: string): JsonObject {
   const { Principal: _ignored, ...statement } = value
   for (const action of [...textsOf(statement['Action']), ...textsOf(statement['NotAction'])]) {
     if (!/^(\*$|(s3|admin|kms|sts):)/.test(action)) refusePolicy(place, `MinIO has no action ${quote(action)}`)
-    const { own } = parseAction(action, place, statement['Effect'] === 'Allow')
-    const spelt = own.find((one) => one !== action && one.toLowerCase() === action.toLowerCase())
-    if (spelt !== undefined && !action.endsWith('Cors')) refusePolicy(place, `write ${spelt}, not ${quote(action)}`)
+    parseAction(action, place, statement['Effect'] === 'Allow')
+    checkCase(action, place)
   }
   const { Condition: condition } = statement
   for (const keys of isObject(condition) ? Object.values(condition) : []) {
@@ -95,6 +108,12 @@ function statementsOf(document: Json): JsonObject[] {
 export function isInDialect(stored: string): boolean {
   const document = readJson(stored)
   return isObject(document) && document['Version'] === minioVersion
+}
+
+/** An import stores a policy without the rights that its `admin:` actions give. */
+export function lacksRights(stored: string): boolean {
+  const statements = statementsOf(readJson(stored))
+  return !statements.some(isRightsStatement) && rightsStatements(statements).some(({ Effect }) => Effect === 'Allow')
 }
 
 /** One document with the statements of all. As in MinIO, actions and resources are lists. */

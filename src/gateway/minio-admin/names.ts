@@ -5,16 +5,18 @@ import { checkAccessName, isBuiltInPolicy } from '../../model/access/rules.ts'
 /** It stands for MinIO's root user, which no call lists or changes. */
 export const rootUser = 'admin'
 /** A script's own user `admin` must not get the rights of the root user. */
-const namesake = 'admin@minio'
+const takenSuffix = '@minio'
+/** `admin@minio` counts too, so that two names never share a user. */
+const takenUser = /^admin(@minio)*$/
 
 export function storedUser(name: string): string {
   checkAccessName(name, 'user')
-  return name === rootUser ? namesake : name
+  return takenUser.test(name) ? name + takenSuffix : name
 }
 
 /** Also the id of the user's own key. */
 export function shownUser(stored: string): string {
-  return stored === namesake ? rootUser : stored
+  return stored !== rootUser && takenUser.test(stored) ? stored.slice(0, -takenSuffix.length) : stored
 }
 
 /** An import of users gives the same names. */

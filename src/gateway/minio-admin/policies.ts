@@ -6,7 +6,7 @@ import { accessLimits, isBuiltInPolicy, policyNotFound } from '../../model/acces
 import { quote } from '../../model/names.ts'
 import type { S3Response } from '../s3/call.ts'
 import { type Call, type CallerCluster, unlessMissing } from './cluster.ts'
-import { cannedPolicies, isInDialect, shownDocument, storedDocument } from './documents.ts'
+import { cannedPolicies, isInDialect, lacksRights, shownDocument, storedDocument } from './documents.ts'
 import { checked, jsonResponse, refuse } from './errors.ts'
 import { shownPolicy, storedPolicy, storedUser } from './names.ts'
 import { type AdminRequest, type Route, type Routes, toManage, toRead } from './request.ts'
@@ -62,16 +62,38 @@ async function removePolicy(request: AdminRequest): Promise<undefined> {
   await request.cluster.call('deletePolicy', { name: storedPolicy(name) }).catch(unlessMissing)
 }
 
-/** The calls that store those of MinIO's own policies that the cluster lacks. Throws if another one is missing. */
-async function planCanned(cluster: CallerCluster, names: readonly string[]): Promise<Call[]> {
+async function isHeldByOthers(cluster: CallerCluster, { name, isGroup }: Holder, policy: string): Promise<boolean> {
+  for await (const user of cluster.users())
+    if (user.policies.includes(policy) && (isGroup || user.name !== storedUser(name))) return true
+  return (await cluster.groups()).some((group) => group.policies.includes(policy) && !(isGroup && group.name === name))
+}
+
+/** What must be stored before the policy gives `holder` what it gives in MinIO. Undefined if nothing. */
+async function documentToStore(cluster: CallerCluster, holder: Holder, shown: string): Promise<Json | undefined> {
+  const name = storedPolicy(shown)
+  if (isBuiltInPolicy(name)) return undefined
+  const stored = await cluster.findPolicy(name)
+  if (stored === undefined) return cannedPolicies.get(shown) ?? noPolicy(shown)
+  if (!isInDialect(stored)) {
+    const advice = 'use another name, or attach it with "holdfast policy attach"'
+    refuse('XMinioIAMActionNotAllowed', `Policy ${quote(name)} is not in MinIO's dialect: ${advice}.`)
+  }
+  if (!lacksRights(stored)) return undefined
+  if (!(await isHeldByOthers(cluster, holder, name))) return shownDocument(stored)
+  const advice =
+    'to give them to all who have it, save it with "mc admin policy info --policy-file" and create it again'
+  return refuse('XMinioIAMActionNotAllowed', `Policy ${quote(name)} was imported without its admin rights: ${advice}.`)
+}
+
+async function planPolicies(cluster: CallerCluster, holder: Holder, names: readonly string[]): Promise<Call[]> {
   if (names.length > accessLimits.policiesOfUserMax)
     refuse('XMinioAdminInvalidArgument', `A user or group has at most ${accessLimits.policiesOfUserMax} policies.`)
   const calls: Call[] = []
   for (const shown of names) {
-    const name = storedPolicy(shown)
-    if ((await cluster.findPolicy(name)) !== undefined) continue
-    const canned = cannedPolicies.get(shown) ?? noPolicy(shown)
-    calls.push({ putPolicy: { name, document: await storedDocument(cluster, canned, accessLimits.policyBytesMax) } })
+    const given = await documentToStore(cluster, holder, shown)
+    if (given === undefined) continue
+    const document = await storedDocument(cluster, given, accessLimits.policyBytesMax)
+    calls.push({ putPolicy: { name: storedPolicy(shown), document } })
   }
   return calls
 }
@@ -112,7 +134,7 @@ async function changePolicies(
     }
     changed = names.filter((name) => !held.includes(storedPolicy(name)))
     const replaced = how === 'set' ? held.filter((one) => !stored.includes(one)) : []
-    return [...(await planCanned(cluster, names)), ...callsFor(holder, stored, replaced)]
+    return [...(await planPolicies(cluster, holder, names)), ...callsFor(holder, stored, replaced)]
   })
   return changed
 }

@@ -166,6 +166,10 @@ async function updateAccount(request: AdminRequest): Promise<S3Response> {
         'Holdfast changes the policy, name or expiry of a key only with its secret: give the secret key too.',
       )
     }
+    if (key.parent !== '' || key.role !== '') {
+      const why = 'This key ends with the key or the login that made it, and a changed one would not'
+      refuse('NotImplemented', `${why}: remove it, and add another.`)
+    }
     checked('XMinioAdminInvalidSecretKey', () => checkSecret(secret, true))
     const addKey = { user, key: { id, secret, expiresMs, allowShortSecret: true }, label, ...(policy && { policy }) }
     return [revocation(request), { addKey }, ...(disabled ? [setStatus] : [])]

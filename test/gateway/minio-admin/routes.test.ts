@@ -3,6 +3,8 @@
 import { GetObjectCommand } from '@aws-sdk/client-s3'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
 import { expect } from 'chai'
+import { importPolicy } from '../../../src/core/auth/minio/documents.ts'
+import type { Json } from '../../../src/core/auth/json.ts'
 import { createKeyDerivation } from '../../../src/drivers/digests/key-derivation.ts'
 import type { CallerCluster } from '../../../src/gateway/minio-admin/cluster.ts'
 import { cannedPolicies, storedDocument } from '../../../src/gateway/minio-admin/documents.ts'
@@ -38,6 +40,13 @@ describe("MinIO's admin API", () => {
   const userNamed = async (name: string) => (await kit.store.access.users.list()).find((one) => one.name === name)
   const state = (): Promise<unknown> =>
     Promise.all([kit.store.access.users.list(), kit.store.access.policies.list(), kit.store.admin.quotas.list()])
+
+  const putImported = (name: string, given: Json): Promise<unknown> =>
+    kit.store.access.policies.put(name, importPolicy(given, { bytesMax: 4096 }).document!)
+  const attach = async (user: string, ...policies: string[]): Promise<string> =>
+    (await admin('POST idp/builtin/policy/attach', { policies, user })).result
+  const may = async (user: string, right: string): Promise<boolean> =>
+    (await kit.store.access.policies.check(user, `holdfast:${right}`, '*')).allowed
 
   before(() => kit.store.buckets.create('photos'))
 
@@ -109,6 +118,49 @@ describe("MinIO's admin API", () => {
     }
   })
 
+  it("lets an imported Deny take a right from MinIO's policies, and not from Holdfast's", async () => {
+    await putImported('no-users', { Statement: [{ Effect: 'Deny', Action: ['admin:CreateUser'] }] })
+    await ok('PUT add-canned-policy?name=ops', policyOf({ Effect: 'Allow', Action: 'admin:*' }))
+    await ok('PUT add-user?accessKey=ops', enabled('a-secret'))
+    expect(await attach('ops', 'ops', 'no-users')).to.equal('ok')
+    expect([await may('ops', 'ManageAccess'), await may('ops', 'ReadAccess')]).to.eql([false, true])
+    const ops = as({ accessKeyId: 'ops', secretAccessKey: 'a-secret' })
+    expect((await ops('PUT add-user?accessKey=new', enabled('a-secret'))).result).to.equal('AccessDenied')
+    expect(await attach('ops', 'holdfast:admin')).to.equal('ok')
+    expect(await may('ops', 'ManageAccess')).to.equal(true)
+  })
+
+  it('gives the admin rights of an imported policy when it is attached, but to nobody else', async () => {
+    for (const name of ['first', 'second']) await ok(`PUT add-user?accessKey=${name}`, enabled('a-secret'))
+    await putImported('consoleAdmin', cannedPolicies.get('consoleAdmin')!)
+    await kit.store.access.policies.attach('consoleAdmin', 'first')
+    expect(await attach('second', 'consoleAdmin')).to.equal('XMinioIAMActionNotAllowed')
+    expect(await may('first', 'ManageAccess')).to.equal(false)
+    for (const name of ['first', 'second']) {
+      expect(await attach(name, 'consoleAdmin')).to.equal('ok')
+      expect(await may(name, 'ManageAccess')).to.equal(true)
+    }
+  })
+
+  it("attaches no stored policy that is not in MinIO's dialect", async () => {
+    await ok('PUT add-user?accessKey=plain', enabled('a-secret'))
+    for (const name of ['wide', 'minio-monitor'])
+      await kit.store.access.policies.put(name, policyOf({ ...reads, Action: 's3:*' }))
+    for (const name of ['wide', 'monitor']) {
+      expect(await attach('plain', name)).to.equal('XMinioIAMActionNotAllowed')
+      expect((await admin(`PUT set-user-or-group-policy?policyName=${name}&userOrGroup=plain`)).status).to.equal(403)
+    }
+    expect((await userNamed('plain'))?.policies).to.eql([])
+  })
+
+  it('keeps the users admin and admin@minio apart', async () => {
+    const names = ['admin@minio@minio', 'admin@minio', 'admin']
+    for (const name of names) await ok(`PUT add-user?accessKey=${encodeURIComponent(name)}`, enabled('a-secret'))
+    expect(await attach('admin@minio', 'readonly')).to.equal('ok')
+    const users = (await ok('GET list-users')) as Record<string, { policyName?: string }>
+    expect(names.map((name) => users[name]!.policyName)).to.eql([undefined, 'readonly', undefined])
+  })
+
   it('needs cluster version 7 only for a policy with admin actions', async () => {
     const older = { call: () => Promise.resolve({ clusterVersion: 6 }) } as unknown as CallerCluster
     const stored = (name: string): Promise<string> =>
@@ -147,6 +199,9 @@ describe("MinIO's admin API", () => {
         '[]',
         policyOf(),
         policyOf(reads, { ...reads, Effect: 'Deny', Action: 's3:GetObjekt' }),
+        ...'s3:getobject s3:Get*object admin:createuser admin:Createuser admin:create* sts:Assumerole kms:deletekey'
+          .split(' ')
+          .map((Action) => policyOf(reads, { ...reads, Effect: 'Deny', Action })),
         policyOf(reads, { ...reads, Resource: 'photos' }),
         policyOf({ Sid: 'HoldfastRights', Effect: 'Allow', Action: 'holdfast:*', Resource: '*' }),
         policyOf(reads, { ...reads, Sid: 'a'.repeat(21_000) }),

@@ -29,6 +29,7 @@ const documents: Readonly<Record<string, readonly object[]>> = {
   principal: [{ ...allow('s3:GetObject', 'photos/*'), Sid: '', Principal: { AWS: ['*'] } }],
   typo: [allow('s3:GetObjekt', 'photos/*')],
   'lower-case': [allow('s3:getobject', 'photos/*')],
+  'lower-case-deny': [{ Effect: 'Deny', Action: 'admin:createuser' }],
   'no-resource': [allow('s3:GetObject')],
   'bad-key': [{ ...allow('s3:GetObject', 'photos/*'), Condition: { StringEquals: { 'aws:Typo': 'a' } } }],
 }
@@ -261,6 +262,7 @@ requires('mc', 'minio').describe('mc admin on MinIO and on holdfast server', () 
       !~ as console admin user rm s console
       ! admin policy create s bad typo.json
       ! admin policy create s bad lower-case.json
+      ! admin policy create s bad lower-case-deny.json
       ! admin policy create s bad no-resource.json
       !~ admin policy create s bad bad-key.json
       ! admin policy info s bad
@@ -295,9 +297,12 @@ requires('mc', 'minio').describe('mc admin on MinIO and on holdfast server', () 
     await step('admin user disable s app\nadmin user add s app app-secret', { app: 1, whole: 1 })
     await step('admin user svcacct disable s whole\nadmin user svcacct info s whole', { whole: 0, narrow: 1 })
     await step('admin user svcacct enable s whole', { whole: 1 })
-    await step('admin user svcacct edit s narrow --secret-key new-secret --policy narrow.json\nadmin user svcacct info s narrow', {
-      narrow: 0,
-    })
+    await step(
+      'admin user svcacct edit s narrow --secret-key new-secret --policy narrow.json\nadmin user svcacct info s narrow',
+      {
+        narrow: 0,
+      },
+    )
     await step('admin user svcacct edit s narrow --secret-key narrow-secret --policy app.json', { narrow: 1 })
     await script('admin user svcacct info s narrow\nadmin user svcacct rm s narrow', 1)
     await untilReads('narrow', 0)

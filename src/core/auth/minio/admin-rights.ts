@@ -60,14 +60,19 @@ function denies({ Effect, Action, NotAction, Resource }: JsonObject, action: str
   return isEverywhere || listed.some((entry) => entry.startsWith('admin:'))
 }
 
+export function deniedRights(statements: readonly JsonObject[]): string[] {
+  return standsFor
+    .filter(([, all]) => all.some((action) => statements.some((one) => denies(one, action))))
+    .map(([own]) => own)
+}
+
 export function rightsStatements(statements: readonly JsonObject[]): JsonObject[] {
   const isAllowed = (action: string): boolean => statements.some((one) => allows(one, action))
-  const isDenied = (action: string): boolean => statements.some((one) => denies(one, action))
-  const denied = standsFor.filter(([, all]) => all.some(isDenied))
-  const allowed = standsFor.filter(([, all]) => all.every(isAllowed) && !all.some(isDenied))
+  const denied = deniedRights(statements)
+  const allowed = standsFor.filter(([own, all]) => all.every(isAllowed) && !denied.includes(own)).map(([own]) => own)
   return Object.entries({ Allow: allowed, Deny: denied })
-    .filter(([, rows]) => rows.length > 0)
-    .map(([Effect, rows]) => ({ Sid: sid, Effect, Action: rows.map(([own]) => own), Resource: '*' }))
+    .filter(([, Action]) => Action.length > 0)
+    .map(([Effect, Action]) => ({ Sid: sid, Effect, Action, Resource: '*' }))
 }
 
 /** Such a statement has the usual meaning, also in a policy of MinIO's dialect. MinIO itself would refuse it. */

@@ -148,6 +148,8 @@ requires('mc', 'minio').describe("long: MinIO's webhooks on one server", () => {
     const mc = mcOf(machine, machine('one'))
     await mc('event', 'add', 's/photos', appArn)
     await mc('event', 'rm', 's/photos', 'arn:minio:sqs::_:webhook', '--event', 'put,delete,get')
+    const filtered = ['s/photos', appArn, '--event', 'put', '--prefix', 'in/', '--suffix', '.jpg']
+    for (const verb of [['add'], ['add', '-p'], ['rm']]) await mc('event', ...verb, ...filtered)
     const listed = (await mc('event', 'ls', 's/photos', '--json')).trim().split('\n')
     expect(listed).to.have.length(2)
     expect(listed[0]).to.include(appArn).and.include('s3:ObjectAccessed:*')

@@ -64,7 +64,7 @@ const names = (messages: readonly Message[]): string[] =>
 
 function ruleTests(): void {
   it("take mc's default events, and keep one rule when the set-up is repeated", async () => {
-    const rule = { ...defaults, Filter: { Key: { FilterRules: [{ Name: 'Prefix', Value: 'a+%41*' }] } } }
+    const rule = { ...defaults, Filter: { Key: { FilterRules: [{ Name: 'prefix' as const, Value: 'a+%41*' }] } } }
     await subscribe([rule])
     const first = await rules()
     expect(first).to.have.length(1).and.have.nested.property('0').that.deep.includes(rule)

@@ -133,7 +133,9 @@ function ruleXml(rule: NotificationRule): Xml {
   const { id, arn, events, minioEvents = [], element: kind = 'Queue' } = rule
   const prefix = shownFilter(rule, 'prefix', rule.encodedPrefix)
   const suffix = shownFilter(rule, 'suffix', rule.encodedSuffix)
-  const filters = Object.entries(present({ Prefix: prefix, Suffix: suffix })).map(([name, value]) =>
+  // MinIO writes the names in lower case, and `mc event rm` finds a rule only by that spelling.
+  const named = arn.startsWith('arn:minio:') ? { prefix, suffix } : { Prefix: prefix, Suffix: suffix }
+  const filters = Object.entries(present(named)).map(([name, value]) =>
     element('FilterRule', [element('Name', name), element('Value', value)]),
   )
   return element(`${kind}Configuration`, [

@@ -155,4 +155,21 @@ describe('S3 with aws:kms', () => {
     for (const reply of [await put('a', 'text', named(arn)), ...(await upload('b', named(arn)))])
       expect(outcome(reply)).to.equal('200')
   })
+
+  it('judges parts like the put and the start, also if a default chose the key', async () => {
+    const key = `s3:${sse}-aws-kms-key-id`
+    const Condition = { Null: { [key]: 'false' }, StringNotEquals: { [key]: 'arn:aws:kms:app' } }
+    const Statement = [
+      { Effect: 'Deny', Principal: '*', Action: 's3:PutObject', Resource: `arn:aws:s3:::${Bucket}/*`, Condition },
+    ]
+    await setDefault(ruleOf('app'))
+    const early = await send('POST', 'c?uploads', named('logs'))
+    await kit.main.send(new s3.PutBucketPolicyCommand({ Bucket, Policy: JSON.stringify({ Statement }) }))
+    for (const headers of [{}, { [sse]: 'aws:kms' }, named('arn:aws:kms:app')]) {
+      const replies = [await put('a', 'text', headers), ...(await upload('b', headers))]
+      expect(replies.map(outcome), JSON.stringify(headers)).to.eql(['200', '200', '200', '200', '200'])
+    }
+    const part = await send('PUT', `c?partNumber=1&uploadId=${/<UploadId>(.*)<\/UploadId>/.exec(early.text)?.[1]}`)
+    expect(outcome(part)).to.equal('403 AccessDenied')
+  })
 })

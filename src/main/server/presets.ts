@@ -208,6 +208,8 @@ async function untilAnswered(
     } catch (error) {
       if (signal.aborted) return
       const { code, message } = asStoreError(error, 'apply it')
+      if (code === 'INCOMPATIBLE_VERSION')
+        return say(`warning: ${variable} has no effect yet: ${message}, and restart this server`)
       if (!unansweredCodes.includes(code)) return say(`${variable}: ${message}`)
       if (isFirst) say(`${variable} waits for the cluster: ${message}`)
       await sleep(retryMs, undefined, { signal }).catch(() => undefined)

@@ -74,7 +74,7 @@ describe('long: the name of a KMS key', () => {
     await b.stop()
     b.build = cliPath
     await b.start([], variables)
-    expect(b.running.output()).to.match(/MINIO_KMS_SECRET_KEY: .*holdfast upgrade/)
+    expect(b.running.output()).to.match(/warning: MINIO_KMS_SECRET_KEY has no effect yet: .*holdfast upgrade.*restart/)
     const refused = await b
       .s3('PUT', '/early')
       .then(() => b.s3Client()({ method: 'PUT', path: '/early/a', headers: named }))

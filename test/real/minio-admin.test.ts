@@ -75,15 +75,34 @@ describe("real processes: MinIO's admin API", () => {
     }
   })
 
-  it('lets a user make a key as a child of its own, but not choose the id', async () => {
-    const secretKey = 'a secret of some length'
-    expect((await as(app)('PUT add-service-account', { accessKey: 'chosen', secretKey })).result).to.equal(
-      'AccessDenied',
-    )
-    const { json } = await as(app)('PUT add-service-account', { accessKey: 'A'.repeat(20), secretKey })
+  it('lets a user make a child of its key, with any free id', async () => {
+    const secretKey = 'a-secret'
+    const ids = ['chosen', 'AKIAIOSFODNN7EXAMPLE']
+    for (const accessKey of [...ids, ...ids]) {
+      const { json } = await as(app)('PUT add-service-account', { accessKey, secretKey })
+      expect(json['credentials']).to.include({ accessKey, secretKey })
+    }
+    // Another user's key, and the name of a user who has no such key.
+    for (const accessKey of [root.accessKeyId, 'admin']) {
+      const { result } = await as(app)('PUT add-service-account', { accessKey, secretKey })
+      expect(result).to.equal('XMinioIAMServiceAccountNotAllowed')
+    }
+    expect((await as(root)('PUT add-user?accessKey=chosen', newUser)).result).to.equal('XMinioInvalidIAMCredentials')
     const keys = await machine('one').withStore(({ access }) => access.keys.children('app'))
-    expect(keys).to.have.length(1)
-    expect(json['credentials']).to.include({ accessKey: keys[0]?.accessKeyId, secretKey })
+    expect(keys.map(({ accessKeyId }) => accessKeyId)).to.eql(ids)
+  })
+
+  it('disables a service account without those that were made with it', async () => {
+    const chosen = as({ accessKeyId: 'chosen', secretAccessKey: 'a-secret' })
+    expect((await chosen('PUT add-service-account', { accessKey: 'child' })).result).to.equal('ok')
+    for (const [newStatus, expected] of [
+      ['off', ['chosen']],
+      ['on', []],
+    ] as const) {
+      expect((await as(root)('POST update-service-account?accessKey=chosen', { newStatus })).result).to.equal('ok')
+      const keys = await machine('one').withStore(({ access }) => access.keys.list('app'))
+      expect(keys.filter(({ disabled }) => disabled).map(({ accessKeyId }) => accessKeyId)).to.eql(expected)
+    }
   })
 
   it('cuts no key loose from the key that made it', async () => {

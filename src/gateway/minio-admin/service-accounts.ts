@@ -2,7 +2,7 @@
 
 import { utf8Length } from '../../base/bytes.ts'
 import { isObject, type Json } from '../../core/auth/json.ts'
-import { keyLimits } from '../../model/access/identity.ts'
+import { keyLimits, serviceAccountsVersion } from '../../model/access/identity.ts'
 import { checkAccessKeyId, checkSecret, isAccessKeyId, keyNotFound } from '../../model/access/rules.ts'
 import { generateKey } from '../../sdk/access/keys.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -17,8 +17,6 @@ type Key = holdfast.v1.AccessKey
 
 /** Tells a service account of the root user from the root key, which has no label. */
 const unnamed = 'service account'
-/** `mc` sends such an id if its user has chosen none. */
-const generatedId = /^[\dA-Z]{20}$/
 const noContent: S3Response = { status: 204 }
 
 function isAccount(user: string, { id, label, policy, parent }: Key): boolean {
@@ -90,12 +88,18 @@ async function scopeOf(request: AdminRequest, user: string, given: Json | undefi
   return storedDocument(request.cluster, given, keyLimits.policyBytesMax, rootName)
 }
 
+/** A leader of an earlier release would ignore `keepId` and `keepChildren`, and answer with success. */
+async function requireVersion({ cluster }: AdminRequest, what: string): Promise<void> {
+  if ((await cluster.call('whoAmI', {})).clusterVersion >= serviceAccountsVersion) return
+  refuse('NotImplemented', `${what} needs cluster version ${serviceAccountsVersion}: run "holdfast upgrade".`)
+}
+
 async function addAccount(request: AdminRequest): Promise<S3Response> {
   const fields = await request.decrypted()
   const [target, chosenId] = [fields.text('targetUser'), fields.text('accessKey')]
-  // A user cannot choose the id of its own key, so the cluster replaces a generated one.
-  const isOwn = isCaller(request, target) && (chosenId === '' || generatedId.test(chosenId))
-  if (!isOwn) await request.require(toManage, { addKey: { user: target || request.signer.user.name } })
+  if (!isCaller(request, target)) await request.require(toManage, { addKey: { user: target } })
+  const isSelfService = !(await request.may('holdfast:ManageAccess'))
+  if (isSelfService) await requireVersion(request, 'A service account that a user adds for itself')
   const generated = generateKey(request.entropy)
   const [id, secret] = [chosenId || generated.accessKeyId, fields.text('secretKey') || generated.secretAccessKey]
   checked('XMinioAdminInvalidAccessKey', () => checkAccessKeyId(id))
@@ -104,7 +108,7 @@ async function addAccount(request: AdminRequest): Promise<S3Response> {
   if (id === shownUser(user)) refuse('XMinioIAMActionNotAllowed', 'A service account cannot have the name of its user.')
   const policy = await scopeOf(request, user, fields.json('policy'))
   const { keys } = await request.cluster.call('addKey', {
-    user: (await request.may('holdfast:ManageAccess')) ? user : '',
+    ...(isSelfService ? { keepId: true } : { user }),
     key: { id, secret, expiresMs: fields.time('expiration') ?? 0, allowShortSecret: true },
     label: labelOf(user, fields.text('name'), fields.text('description') || fields.text('comment')),
     ...(policy !== undefined && { policy }),
@@ -157,7 +161,10 @@ async function updateAccount(request: AdminRequest): Promise<S3Response> {
     const policy = newPolicy === undefined ? key.policy : ((await scopeOf(request, user, newPolicy)) ?? '')
     const expiresMs = fields.time('newExpiration') ?? key.expiresMs
     const disabled = status === '' ? key.disabled : isOff(status)
-    const setStatus = { setKeyDisabled: { name: id, disabled } }
+    // In MinIO, the accounts that were made with an account do not follow its status.
+    const keepChildren = disabled && (await keysOf(request, user)).some(({ parent }) => parent === id)
+    if (keepChildren) await requireVersion(request, 'Disabling a key without the keys that were made with it')
+    const setStatus = { setKeyDisabled: { name: id, disabled, keepChildren } }
     const isRenamed = fields.text('newName') + fields.text('newDescription') !== '' && label !== key.label
     if (secret === '') {
       if (!isRenamed && policy === key.policy && expiresMs === key.expiresMs) return [setStatus]

@@ -69,8 +69,8 @@ export const identityRules = {
   setKeyDisabled: {
     needs: ({ name }: Named, _nowMs: number, rights?: Rights) =>
       onKey(name, rights, selfService('admin:UpdateServiceAccount'), manage),
-    subject: ({ name, disabled }: holdfast.v1.SetDisabledRequest, reply?: unknown) =>
-      `${keySubject(name, reply)} ${switched(disabled)}`,
+    subject: ({ name, disabled, keepChildren }: holdfast.v1.SetDisabledRequest, reply?: unknown) =>
+      `${keySubject(name, reply)} ${switched(disabled)}${keepChildren ? ' keep-children' : ''}`,
   },
   createGroup: { subject: groupSubject },
   changeGroup: { subject: groupSubject },

@@ -3,14 +3,23 @@
 import { utf8 } from '../../base/bytes.ts'
 import { descendantsOf } from '../../core/meta/access/access-keys.ts'
 import type { Command } from '../../core/meta/schema/commands.ts'
-import { checkLabel, identityVersion, keyLimits, keyText } from '../../model/access/identity.ts'
-import { accessLimits, checkAccessKeyId, checkAccessName, keyNotFound, userNotFound } from '../../model/access/rules.ts'
+import { checkLabel, identityVersion, keyLimits, keyText, serviceAccountsVersion } from '../../model/access/identity.ts'
+import {
+  accessLimits,
+  checkAccessKeyId,
+  checkAccessName,
+  isUserName,
+  keyNotFound,
+  userNotFound,
+} from '../../model/access/rules.ts'
+import { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Principal, requireUser } from '../access/principal.ts'
 import { onCluster } from '../access/rights.ts'
 import { admitOrThrow, type Rate, RateLimit } from '../common/rate-limit.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { MetaCalls } from '../rpc/deps.ts'
+import { requireVersion } from '../rpc/proposals.ts'
 import { finish, proposeTo } from '../rpc/propose.ts'
 import { type AccessDeps, addedKey, cryptographyOf, keysOf, newKey } from './new-key.ts'
 import { checkedScope } from './scope.ts'
@@ -30,7 +39,7 @@ function storedKeyOf(principal: Principal): string | undefined {
   return principal.kind === 'user' && principal.session === undefined ? principal.keyId : undefined
 }
 
-/** A user cannot choose its id, and so can neither take nor test another one. A retry gets the same id. */
+/** The id depends on the user, so it collides with no other user's. A retry gets the same id. */
 function withDerivedId(deps: AccessDeps, user: number, key: holdfast.v1.AddKeyRequest['key']): typeof key {
   checkAccessKeyId(key?.id ?? '')
   const hash = cryptographyOf(deps).security.crypto.sha256(utf8(`${user}\n${key?.id}`))
@@ -44,7 +53,7 @@ function withDerivedId(deps: AccessDeps, user: number, key: holdfast.v1.AddKeyRe
 
 function toAddKey(
   deps: AccessDeps,
-  request: Pick<holdfast.v1.AddKeyRequest, 'user' | 'key' | 'label' | 'policy'>,
+  request: Pick<holdfast.v1.AddKeyRequest, 'user' | 'key' | 'label' | 'policy' | 'keepId'>,
   maker: Principal,
 ): AddKey {
   checkLabel(request.label)
@@ -60,7 +69,13 @@ function toAddKey(
     return { ...base, user: request.user, byUser: 0, key: newKey(deps, request.key, maker), details }
   }
   const { name, number, login } = requireUser(maker)
-  const key = newKey(deps, isOfLogin ? request.key : withDerivedId(deps, number, request.key), maker, true)
+  const key = newKey(
+    deps,
+    isOfLogin || request.keepId ? request.key : withDerivedId(deps, number, request.key),
+    maker,
+    true,
+  )
+  if (request.keepId) requireVersion(serviceAccountsVersion, deps.machine.cluster()?.version)
   return { ...base, user: name, byUser: number, key, details: { ...details, parent: storedKeyOf(maker), login } }
 }
 
@@ -84,7 +99,7 @@ export function createKeyCalls(deps: AccessDeps, beforeRead: (caller: Caller) =>
   return {
     createKey: async ({ user, key: given }, ticket, caller) => {
       checkAccessName(user, 'user')
-      const command = toAddKey(deps, { user, key: given, label: '', policy: null }, caller.principal)
+      const command = toAddKey(deps, { user, key: given, label: '', policy: null, keepId: false }, caller.principal)
       if (command.byUser !== 0) admit(command.byUser)
       await proposeTo(deps, command.byUser === 0 ? { ...command, kind: 'createKey' } : command, ticket, caller)
       return addedKey(deps, command.key)
@@ -92,6 +107,10 @@ export function createKeyCalls(deps: AccessDeps, beforeRead: (caller: Caller) =>
     addKey: async (request, ticket, caller) => {
       const command = toAddKey(deps, request, caller.principal)
       if (command.byUser !== 0) admit(command.byUser)
+      const { id } = command.key
+      // MinIO's clients take the key with a user's name for that user.
+      if (request.keepId && isUserName(id) && points.user(id) !== undefined)
+        throw new StoreError('ALREADY_EXISTS', `access key ${id} would have the name of a user: use another id`)
       await proposeTo(deps, command, ticket, caller)
       return { user: command.user, keys: [addedKey(deps, command.key)] }
     },
@@ -100,8 +119,9 @@ export function createKeyCalls(deps: AccessDeps, beforeRead: (caller: Caller) =>
       const isEarlier = command.byUser === 0 && (deps.machine.cluster()?.version ?? 0) < identityVersion
       return finish(proposeTo(deps, isEarlier ? { ...command, kind: 'revokeKey' } : command, ticket, caller))
     },
-    setKeyDisabled: async ({ name, disabled }, ticket, caller) => {
-      const command = toChangeKey(deps, name, disabled ? 'disable' : 'enable', caller)
+    setKeyDisabled: async ({ name, disabled, keepChildren }, ticket, caller) => {
+      const disable = keepChildren ? 'disable-alone' : 'disable'
+      const command = toChangeKey(deps, name, disabled ? disable : 'enable', caller)
       if (command.byUser !== 0 && !disabled) admit(command.byUser)
       return finish(proposeTo(deps, command, ticket, caller))
     },

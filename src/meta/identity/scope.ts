@@ -2,10 +2,16 @@
 
 import { utf8Length } from '../../base/bytes.ts'
 import { parseStoredPolicy } from '../../core/auth/built-in.ts'
+import { adminRightsVersion } from '../../core/auth/minio/admin-rights.ts'
 import { minioVersion, parsePolicy, type Policy, policyWarnings } from '../../core/auth/policy.ts'
 import { minioAccessVersion } from '../../model/access/rules.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { requireVersion } from '../rpc/proposals.ts'
+
+/** A member of an earlier release would ignore these statements, and so decide otherwise. */
+export function requireRightsVersion({ statements }: Policy, version: number | undefined): void {
+  if (statements.some(({ isAdminRights }) => isAdminRights)) requireVersion(adminRightsVersion, version)
+}
 
 /** Returns the document without white space, or undefined if none is given. An empty one is INVALID_ARGUMENT. */
 export function checkedScope(
@@ -15,7 +21,9 @@ export function checkedScope(
 ): string | undefined {
   if (document === null || document === undefined) return undefined
   try {
-    if (parsePolicy('', document).isMinio === true) requireVersion(minioAccessVersion, version)
+    const policy = parsePolicy('', document)
+    if (policy.isMinio === true) requireVersion(minioAccessVersion, version)
+    requireRightsVersion(policy, version)
   } catch (error) {
     const { code, message } = asStoreError(error, 'read the policy')
     throw new StoreError(code, message, { details: { reason: 'malformed-policy' } })

@@ -15,6 +15,7 @@ import {
   isExtendedAlgorithm,
   s3Version,
 } from '../../model/objects/attributes.ts'
+import { serviceAccountsVersion } from '../../model/access/identity.ts'
 import { lockGrantVersion } from '../../model/access/rules.ts'
 import { directoryVersion } from '../../model/archive/place.ts'
 import { archiveVersion, isArchiveKind, migrationVersion } from '../../model/replication/jobs.ts'
@@ -45,6 +46,7 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
   if ('of' in command && command.of === 'archive-test') requireVersion(directoryVersion, rules.version)
   if (usesMinioWebhooks(command)) requireVersion(minioWebhooksVersion, rules.version)
   if (grantsLock(command)) requireVersion(lockGrantVersion, rules.version)
+  if ('change' in command && command.change === 'disable-alone') requireVersion(serviceAccountsVersion, rules.version)
   if (command.kind === 'commit' && (rules.version ?? s3Version) < s3Version) {
     for (const { key } of command.operations) checkStrictKey(key)
   }

@@ -5,6 +5,8 @@ import { StoreError } from '../errors.ts'
 
 /** The cluster version that adds groups, scoped keys and session tokens. */
 export const identityVersion = 4
+/** From this cluster version, a user may choose the id of its own key, and a key can be disabled without its descendants. */
+export const serviceAccountsVersion = 7
 
 export const keyLimits = {
   labelBytesMax: 128,

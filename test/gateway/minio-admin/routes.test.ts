@@ -8,6 +8,8 @@ import type { Json } from '../../../src/core/auth/json.ts'
 import { createKeyDerivation } from '../../../src/drivers/digests/key-derivation.ts'
 import type { CallerCluster } from '../../../src/gateway/minio-admin/cluster.ts'
 import { cannedPolicies, storedDocument } from '../../../src/gateway/minio-admin/documents.ts'
+import { checkedScope } from '../../../src/meta/identity/scope.ts'
+import { checkProposal } from '../../../src/meta/rpc/proposals.ts'
 import type { Credentials } from '../../../src/model/access/security.ts'
 import { until } from '../../support/processes.ts'
 import { useGateway } from '../../support/s3/gateway.ts'
@@ -167,6 +169,18 @@ describe("MinIO's admin API", () => {
       storedDocument(older, cannedPolicies.get(name)!, 4096).catch(String)
     expect(await stored('readwrite')).to.include('2012-10-17-minio')
     expect(await stored('consoleAdmin')).to.include('run "holdfast upgrade"')
+  })
+
+  it('lets the leader refuse what a member of cluster version 6 would not honor', () => {
+    const Statement = { Sid: 'HoldfastRights', Effect: 'Allow', Action: 'holdfast:Monitor', Resource: '*' }
+    const command = { kind: 'changeKey', nowMs: 1, id: 'one', change: 'disable-alone', byUser: 0, byKey: '' } as const
+    for (const check of [
+      (version: number) => checkedScope(JSON.stringify({ Version: '2012-10-17-minio', Statement }), 4096, version),
+      (version: number) => checkProposal(command, { version, lowSpace: false, told: 1, own: 1 }),
+    ]) {
+      expect(() => check(6)).to.throw('holdfast upgrade')
+      expect(() => check(7)).not.to.throw()
+    }
   })
 
   it("sets a bucket's size limit, and keeps its limit on objects", async () => {

@@ -239,6 +239,12 @@ requires('mc', 'minio').describe('mc admin on MinIO and on holdfast server', () 
     })
     await script(
       `
+      as app admin user svcacct add s app --access-key own --secret-key own-secret
+      as own admin user svcacct add s app --access-key AKIAIOSFODNN7EXAMPLE --secret-key 8-letters
+      ! admin user add s own other-secret
+      admin user svcacct disable s own
+      admin user svcacct ls s app
+      admin user svcacct enable s own
       as app admin user svcacct ls s app
       ! as app admin user svcacct add s member
       ! as app admin user svcacct ls s member

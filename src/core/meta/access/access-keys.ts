@@ -109,7 +109,7 @@ export function changeKey(tx: Transaction, { id, change, byUser, byKey }: Body<'
   if (byUser !== 0 && key.disabledBy === 'administrator' && change === 'enable') {
     refuse('PERMISSION_DENIED', `an administrator disabled access key ${id}: ask one to enable it`)
   }
-  const isAlone = change === 'enable' || change === 'revoke-alone'
+  const isAlone = change !== 'revoke' && change !== 'disable'
   const children = isAlone ? [] : descendantsOf(id, byKey, user?.keys ?? [], (one) => findKey(tx, one))
   if (id === byKey && children.length > 0) {
     refuse(

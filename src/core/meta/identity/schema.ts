@@ -46,8 +46,8 @@ export const identityCommands = {
     body: struct({
       nowMs: uint,
       id: text,
-      /** `revoke` and `disable` also apply to the key's descendants. */
-      change: oneOf(['revoke', 'revoke-alone', 'disable', 'enable'] as const),
+      /** `revoke` and `disable` also apply to the key's descendants. `disable-alone` needs cluster version 7. */
+      change: oneOf(['revoke', 'revoke-alone', 'disable', 'enable', 'disable-alone'] as const),
       byUser: uint,
       /** The caller's stored key, or empty. */
       byKey: text,

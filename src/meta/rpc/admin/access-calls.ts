@@ -24,6 +24,7 @@ import { securityVersion } from '../../../model/access/security.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { revokingTokensOf } from '../../enrollment/token-creators.ts'
 import { createAssumeRole } from '../../identity/assume-role.ts'
+import { requireRightsVersion } from '../../identity/scope.ts'
 import { checkPolicy } from '../../identity/check-policy.ts'
 import { checkNames, createGroupCalls, page, toGrantChange } from '../../identity/group-calls.ts'
 import { createKeyCalls } from '../../identity/key-calls.ts'
@@ -65,6 +66,7 @@ export function createAccessCalls(deps: AccessDeps) {
           deps.machine.cluster()?.version,
         )
       }
+      requireRightsVersion(policy, deps.machine.cluster()?.version)
       return { kind: 'putPolicy', nowMs: now(), name, document }
     }),
     deletePolicy: change(({ name }) => {

@@ -75,7 +75,7 @@ async function documentToStore(cluster: CallerCluster, holder: Holder, shown: st
   const stored = await cluster.findPolicy(name)
   if (stored === undefined) return cannedPolicies.get(shown) ?? noPolicy(shown)
   if (!isInDialect(stored)) {
-    const advice = 'use another name, or attach it with "holdfast policy attach"'
+    const advice = 'use another name, or attach it with "holdfast policy attach POLICY USER"'
     refuse('XMinioIAMActionNotAllowed', `Policy ${quote(name)} is not in MinIO's dialect: ${advice}.`)
   }
   if (!lacksRights(stored)) return undefined

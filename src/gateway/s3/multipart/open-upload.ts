@@ -64,8 +64,8 @@ export async function authorizeWrite(call: S3Call, step: Context): Promise<{ rea
     const made = await call.store.head(call.bucketName, call.key, { signal: call.signal }).catch(() => undefined)
     if (made?.kms !== undefined && (await allowsAny(await startContexts(call, made)))) return { upload }
   }
-  const [named, ...others] = await startContexts(call, (await upload.catch(() => undefined)) ?? {})
-  if (!(await allowsAny(others))) await call.authorize(intentFor(named))
+  const contexts = await startContexts(call, (await upload.catch(() => undefined)) ?? {})
+  if (contexts.length === 1 || !(await allowsAny(contexts))) await call.authorize(intentFor(contexts[0]))
   return { upload }
 }
 

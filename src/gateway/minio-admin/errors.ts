@@ -7,6 +7,7 @@ import type { S3Response } from '../s3/call.ts'
 const statuses = {
   AccessDenied: 403,
   InvalidAccessKeyId: 403,
+  'kms:KeyNotFound': 404,
   NoSuchBucket: 404,
   NotImplemented: 501,
   XMinioAdminConfigBadJSON: 400,

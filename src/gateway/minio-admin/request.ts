@@ -3,6 +3,7 @@
 import { utf8 } from '../../base/bytes.ts'
 import { clusterResource } from '../../core/auth/request.ts'
 import type { credentialActions } from '../../core/auth/vocabulary.ts'
+import type { RequestHead } from '../../core/s3/request/head.ts'
 import type { ClusterAction } from '../../model/access/actions.ts'
 import type { DeriveKey } from '../../ports/compute/key-derivation.ts'
 import type { Entropy } from '../../ports/entropy.ts'
@@ -27,7 +28,7 @@ export interface Route {
   run(request: AdminRequest): Promise<S3Response | undefined>
 }
 
-/** By method and path, such as `PUT add-user`. */
+/** By method and path, such as `PUT add-user`. A path of the KMS API starts with `/minio/kms/`. */
 export type Routes = Readonly<Record<string, Route>>
 
 export const toManage = ['holdfast:ManageAccess'] as const
@@ -45,9 +46,17 @@ export class AdminRequest {
   readonly body: Uint8Array
   readonly entropy: Entropy
   readonly #deriveKey: DeriveKey
+  readonly #pairs: RequestHead['pairs']
   #key: EnvelopeKey | undefined
 
-  constructor(parts: RequestParts, call: S3Call, signer: Signer, cluster: CallerCluster, body: Uint8Array) {
+  constructor(
+    parts: RequestParts,
+    call: S3Call,
+    signer: Signer,
+    cluster: CallerCluster,
+    { pairs, body }: Pick<RequestHead, 'pairs'> & { body: Uint8Array },
+  ) {
+    this.#pairs = pairs
     this.call = call
     this.signer = signer
     this.cluster = cluster
@@ -58,6 +67,11 @@ export class AdminRequest {
 
   parameter(name: string): string {
     return this.call.query.get(name) ?? ''
+  }
+
+  /** The values of a repeated parameter, sorted and without repeats. */
+  parameters(name: string): string[] {
+    return [...new Set(this.#pairs.flatMap(([one, value]) => (one === name && value !== '' ? [value] : [])))].toSorted()
   }
 
   /** The leader decides too. It checks nobody in a cluster that is not secured, where the S3 port still must. */

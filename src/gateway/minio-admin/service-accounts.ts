@@ -17,6 +17,7 @@ type Key = holdfast.v1.AccessKey
 
 /** Tells a service account of the root user from the root key, which has no label. */
 const unnamed = 'service account'
+const listedUsersMax = 100
 const noContent: S3Response = { status: 204 }
 
 function isAccount(user: string, { id, label, policy, parent }: Key): boolean {
@@ -117,14 +118,51 @@ async function addAccount(request: AdminRequest): Promise<S3Response> {
   return request.encrypted({ credentials: { accessKey: keys[0]?.id, secretKey: secret, expiration } })
 }
 
+function accountsOf(request: AdminRequest, user: string, keys: readonly Key[]): object[] {
+  return keys
+    .filter((key) => isAccount(user, key))
+    .map((key) => ({ ...entryOf(request, user, key), accessKey: key.id, expiration: timeOf(key.expiresMs) }))
+}
+
 async function listAccounts(request: AdminRequest): Promise<S3Response> {
   const target = request.parameter('user')
   if (!isCaller(request, target)) await request.require(toRead, { listKeys: { user: target } })
   const user = await userOf(request, target)
-  const accounts = (await keysOf(request, user))
-    .filter((key) => isAccount(user, key))
-    .map((key) => ({ ...entryOf(request, user, key), accessKey: key.id, expiration: timeOf(key.expiresMs) }))
-  return request.encrypted({ accounts })
+  return request.encrypted({ accounts: accountsOf(request, user, await keysOf(request, user)) })
+}
+
+async function keysOfUsers(request: AdminRequest): Promise<Map<string, Key[]>> {
+  const [targets, wantsAll] = [request.parameters('users'), request.parameter('all') === 'true']
+  if (wantsAll && !(await request.may(toRead[0]))) {
+    await request.cluster.attempt({ listUsers: {} })
+    // After exactly this text, `mc` asks for the caller's keys.
+    refuse('AccessDenied', 'Access Denied.')
+  }
+  if (!targets.every((target) => isCaller(request, target))) await request.require(toRead, { listUsers: {} })
+  if (targets.length > listedUsersMax) refuse('XMinioAdminInvalidArgument', `Name at most ${listedUsersMax} users.`)
+  const found = new Map<string, Key[]>()
+  if (wantsAll) {
+    for await (const { name, keys } of request.cluster.users()) found.set(name, keys as Key[])
+    return found
+  }
+  for (const target of targets.length > 0 ? targets : ['']) {
+    const user = await userOf(request, target)
+    const reply = await request.cluster.call('listKeys', { user }).catch(unlessMissing)
+    if (reply !== undefined) found.set(user, reply.keys as Key[])
+  }
+  return found
+}
+
+async function listAccountsOfUsers(request: AdminRequest): Promise<S3Response> {
+  const type = request.parameter('listType')
+  if (type === 'sts-only') refuse('NotImplemented', 'Holdfast does not list temporary keys.')
+  if (!/^(all|users-only|svcacc-only)$/.test(type)) refuse('XMinioAdminInvalidArgument', 'The list type is unknown.')
+  const entries = [...(await keysOfUsers(request))].flatMap(([user, keys]): [string, object][] => {
+    const accounts = type === 'users-only' ? [] : accountsOf(request, user, keys)
+    if (accounts.length === 0 && type === 'svcacc-only') return []
+    return [[parentName(request, user), accounts.length > 0 ? { serviceAccounts: accounts } : {}]]
+  })
+  return request.encrypted(Object.fromEntries(entries))
 }
 
 /** The documents that a key without a policy follows. A caller who may not read them gets none. */
@@ -137,11 +175,11 @@ async function impliedDocuments(request: AdminRequest, name: string): Promise<st
   return (await Promise.all([...names].map((one) => cluster.findPolicy(one)))).filter((one) => one !== undefined)
 }
 
-async function describeAccount(request: AdminRequest): Promise<S3Response> {
+async function describeAccount(request: AdminRequest, more: object = {}): Promise<S3Response> {
   const { user, key } = await findAccount(request, toRead, { listUsers: {} })
   const policy = shownDocument(...(key.policy === '' ? await impliedDocuments(request, user) : [key.policy]))
   const expiry = key.expiresMs !== 0 && { expiration: timeOf(key.expiresMs) }
-  return request.encrypted({ ...entryOf(request, user, key), policy: JSON.stringify(policy), ...expiry })
+  return request.encrypted({ ...entryOf(request, user, key), policy: JSON.stringify(policy), ...expiry, ...more })
 }
 
 function isOff(status: string): boolean {
@@ -214,6 +252,23 @@ export const accountRoutes: Routes = {
     needs: ['admin:ListServiceAccounts', ...toRead],
     attempt: () => ({ listKeys: {} }),
     run: describeAccount,
+  },
+  'GET list-access-keys-bulk': {
+    name: 'ListAccessKeysBulk',
+    needs: ['admin:ListServiceAccounts', ...toRead],
+    attempt: () => ({ listKeys: {} }),
+    run: listAccountsOfUsers,
+  },
+  'GET info-access-key': {
+    name: 'InfoAccessKey',
+    needs: ['admin:ListServiceAccounts', ...toRead],
+    attempt: () => ({ listKeys: {} }),
+    run: (request) =>
+      describeAccount(request, {
+        AccessKey: request.parameter('accessKey'),
+        userType: 'Service Account',
+        userProvider: 'builtin',
+      }),
   },
   'POST update-service-account': {
     name: 'UpdateServiceAccount',

@@ -14,7 +14,9 @@ import type { S3Response } from '../s3/call.ts'
 import type { Calls, Progress } from '../s3/calls.ts'
 import type { OtherApi } from '../s3/server.ts'
 import type { CallerCluster } from './cluster.ts'
+import { entityRoutes } from './entities.ts'
 import { asAdminError, errorResponse, refuse } from './errors.ts'
+import { kmsRoutes } from './kms.ts'
 import { policyRoutes } from './policies.ts'
 import { AdminRequest, type RequestParts, type Route } from './request.ts'
 import { accountRoutes } from './service-accounts.ts'
@@ -29,7 +31,7 @@ const waitingMax = 64
 const ofUserMax = 16
 
 const routes: ReadonlyMap<string, Route> = new Map(
-  Object.entries({ ...userRoutes, ...policyRoutes, ...accountRoutes, ...spaceRoutes }),
+  Object.entries({ ...userRoutes, ...policyRoutes, ...accountRoutes, ...entityRoutes, ...spaceRoutes, ...kmsRoutes }),
 )
 
 export interface MinioAdminParts extends RequestParts {
@@ -48,7 +50,7 @@ export class MinioAdmin {
 
   /** Undefined if Holdfast does not serve the request. `target` is its path and query. */
   apiFor(method: string, target: string): OtherApi | undefined {
-    const [, version, path] = /^\/minio\/admin\/(v[34])\/([^?]*)/.exec(target) ?? []
+    const [, version, path] = /^(?:\/minio\/admin\/(v[34])\/(?!\/))?([^?]*)/.exec(target) ?? []
     // A newer client then repeats the request with version 3.
     if (version === 'v4')
       return { errorResponse, answer: () => refuse('XMinioAdminVersionMismatch', 'Use version 3 of the admin API.') }
@@ -71,7 +73,7 @@ export class MinioAdmin {
       const { sourceIp, isTls, tlsVersion } = head
       const cluster = this.#parts.connect(credentials, { sourceIp, isTls, tlsVersion }, call.signal)
       try {
-        const request = new AdminRequest(this.#parts, call, caller.key, cluster, body)
+        const request = new AdminRequest(this.#parts, call, caller.key, cluster, { pairs: head.pairs, body })
         await request.require(route.needs, route.attempt(request))
         const response = await route.run(request)
         // A script may use a new secret at once.

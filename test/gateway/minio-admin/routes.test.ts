@@ -69,6 +69,28 @@ describe("MinIO's admin API", () => {
     expect((await userNamed('app'))?.policies).to.eql(['minio-writeonly'])
   })
 
+  it('tells a script what is attached, and which service accounts exist', async () => {
+    const entities = await ok('GET idp/builtin/policy-entities?user=app&user=absent&policy=writeonly&policy=app')
+    expect(entities).to.deep.include({
+      userMappings: [{ user: 'app', policies: ['writeonly'], memberOfMappings: [] }],
+      policyMappings: [{ policy: 'writeonly', users: ['app'] }],
+    })
+    const listed = await ok('GET list-access-keys-bulk?listType=all&users=app&users=absent')
+    expect(listed).to.have.keys('app').and.nested.include({ 'app.serviceAccounts[0].accessKey': 'job' })
+    expect(await ok('GET info-access-key?accessKey=job')).to.include({ AccessKey: 'job', parentUser: 'app' })
+    expect((await admin('GET list-access-keys-bulk?listType=sts-only')).status).to.equal(501)
+    expect((await admin('GET list-service-accounts?user=app&user=main')).result).to.equal('InvalidArgument')
+  })
+
+  it('reports no KMS key that a write could not use', async () => {
+    const status = async (query: string): Promise<unknown[]> => {
+      const reply = await kit.send({ path: `/minio/kms/v1/key/status?${query}`, as: 'admin' })
+      return [reply.status, JSON.parse(reply.text).Code]
+    }
+    expect(await status('key-id=absent')).to.eql([404, 'kms:KeyNotFound'])
+    expect(await status('key-id=a%3Ab')).to.eql([400, 'XMinioAdminInvalidArgument'])
+  })
+
   it('accepts a new secret at once, although the old one is cached', async () => {
     for (const secretAccessKey of ['secret-1', 'secret-2', 'secret-3']) {
       await ok('PUT add-user?accessKey=rotated', enabled(secretAccessKey))
@@ -265,7 +287,14 @@ describe("MinIO's admin API", () => {
       'DELETE delete-service-account?accessKey=job',
     ]
     const readings = 'list-users user-info groups group list-canned-policies info-canned-policy get-bucket-quota info'
-    const ofOthers = ['list-service-accounts?user=app', 'info-service-account?accessKey=job']
+    const ofOthers = [
+      'list-service-accounts?user=app',
+      'info-service-account?accessKey=job',
+      'info-access-key?accessKey=job',
+      'list-access-keys-bulk?listType=all&all=true',
+      'list-access-keys-bulk?listType=all&users=main&users=app',
+      'idp/builtin/policy-entities',
+    ]
     const quota = 'PUT set-bucket-quota?bucket=photos'
     const refused: [Credentials, string[]][] = [
       [kit.keys.main, [...changes, quota, ...[...readings.split(' '), ...ofOthers].map((route) => `GET ${route}`)]],

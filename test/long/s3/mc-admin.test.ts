@@ -50,7 +50,16 @@ function comparable(value: unknown): unknown {
     return value.map(comparable).toSorted((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1))
   if (typeof value !== 'object' || value === null) return value
   if ('status' in value && value.status === 'error') return { error: /"Code":"(\w*)"/.exec(JSON.stringify(value))?.[1] }
-  const kept = Object.entries(value).filter(([name]) => !/^(CreateDate|UpdateDate|updatedAt)$/.test(name))
+  // In this list, MinIO leaves the other fields of an account empty.
+  if ('svcaccs' in value && Array.isArray(value.svcaccs)) {
+    const accounts = value.svcaccs as Record<string, unknown>[]
+    return comparable({
+      ...value,
+      svcaccs: undefined,
+      accounts: accounts.map((one) => [one['accessKey'], one['expiration']]),
+    })
+  }
+  const kept = Object.entries(value).filter(([name]) => !/^(CreateDate|UpdateDate|updatedAt|timestamp)$/.test(name))
   return Object.fromEntries(kept.toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([name, one]) => [name, comparable(one)]))
 }
 
@@ -152,7 +161,14 @@ requires('mc', 'minio').describe('mc admin on MinIO and on holdfast server', () 
       admin user svcacct info s whole
       admin user svcacct info s narrow
       admin user svcacct info s dated
-      admin user svcacct info s of-root-2`)
+      admin user svcacct info s of-root-2
+      admin accesskey ls s
+      admin accesskey ls s app minio-root absent
+      admin accesskey ls s --self
+      admin accesskey ls s --users-only
+      admin accesskey ls s --svcacc-only
+      as app admin accesskey ls s
+      ! as app admin accesskey ls s minio-root`)
     const counts = []
     for (const id of ['app', 'whole', 'narrow', 'of-root-2']) counts.push(await compareRights(id))
     expect(counts[0]).to.equal(counts[1]).and.be.above(counts[2]!)
@@ -223,6 +239,11 @@ requires('mc', 'minio').describe('mc admin on MinIO and on holdfast server', () 
       admin group ls s
       admin user info s member
       admin user ls s
+      admin policy entities s
+      admin policy entities s --user member --user app --user admin --user other --user absent
+      admin policy entities s --group team --group absent --policy readonly --policy app --policy absent
+      admin policy entities s --user absent
+      ! as app admin policy entities s --user app
       ! admin group rm s team`)
     await compareRights('member')
     await script('admin group rm s team member app\nadmin policy detach s readonly --group team')
@@ -314,6 +335,18 @@ requires('mc', 'minio').describe('mc admin on MinIO and on holdfast server', () 
     await untilReads('narrow', 0)
     await script('admin user rm s app\nadmin policy rm s app\nadmin user add s app app-secret', 1)
     await step('admin policy attach s readonly --user app\nadmin user svcacct ls s app', { app: 1, whole: 0, dated: 0 })
+  })
+
+  it('manages a service account with `mc admin accesskey`', async () => {
+    const create = 'admin accesskey create s app --access-key newer --secret-key newer-secret --name job'
+    await script(`${create}\nadmin accesskey disable s newer`, 1)
+    await untilReads('newer', 0)
+    // MinIO 2025-01 lacks this route.
+    const [info] = (await mc(sides[1], 'admin accesskey info s newer')).json as object[]
+    expect(info).to.include({ accessKey: 'newer', parentUser: 'app', accountStatus: 'off', name: 'job' })
+    await script('admin accesskey enable s newer', 1)
+    await untilReads('newer', 1)
+    await script('admin accesskey rm s newer\n! admin user svcacct info s newer', 1)
   })
 
   it('shows the machines, disks and usage', async () => {

@@ -99,7 +99,7 @@ export function readHead({ method, target, rawHeaders, from, isTls, tlsVersion }
     rawPath,
     path,
     pairs,
-    query: pairs.length === 0 ? noQuery : queryOf(pairs),
+    query: pairs.length === 0 ? noQuery : queryOf(pairs, path),
     headers,
     bucket,
     key,
@@ -110,10 +110,19 @@ export function readHead({ method, target, rawHeaders, from, isTls, tlsVersion }
   }
 }
 
+/** These routes of MinIO's admin API read sets of names from the pairs. */
+const routeWithSets = /^\/minio\/admin\/v\d\/(idp\/builtin\/policy-entities|list-access-keys-bulk)$/
+
+/** MinIO's clients repeat the parameter of a set, and sign its values in the order given. */
+export function mayRepeatParameters({ path, query }: Pick<RequestHead, 'path' | 'query'>): boolean {
+  return query.has('events') || routeWithSets.test(path)
+}
+
 /** SigV4 sorts the values of a repeated parameter, so their order is not signed and must not decide anything. */
-function queryOf(pairs: readonly QueryPair[]): ReadonlyMap<string, string> {
+function queryOf(pairs: readonly QueryPair[], path: string): ReadonlyMap<string, string> {
   const query = new Map<string, string>()
   for (const [name, value] of pairs) {
+    if (query.has(name) && /^(users?|group|policy)$/.test(name) && routeWithSets.test(path)) continue
     // MinIO's clients repeat `events`, which is a set.
     if (name === 'events' && query.has(name)) {
       query.set(name, `${query.get(name)},${value}`)

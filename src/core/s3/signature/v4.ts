@@ -8,7 +8,7 @@ import { withLastResult } from '../../../base/memo/last-result.ts'
 import { S3Error, type S3ErrorCode } from '../errors.ts'
 import type { ChunkVerifier } from '../request/aws-chunked.ts'
 import { unsignedPayload } from '../request/body-plan.ts'
-import type { RequestHead } from '../request/head.ts'
+import { mayRepeatParameters, type RequestHead } from '../request/head.ts'
 import { uriEncode } from '../request/uri.ts'
 import { type Claim, keyIdOfHeader, mismatch } from './claim.ts'
 import { canonicalQuery, emptySha256, encodingsOf, type Signer, v4Algorithm } from './signer.ts'
@@ -101,7 +101,7 @@ class V4Claim implements Claim {
     // Some clients sign the path as they send it. Both spellings name the same key.
     if (canonicalPath !== rawPath) targets.push(`${rawPath}\n${query}`)
     // minio-go does not sort the values of a repeated parameter.
-    if (this.#head.query.has('events')) targets.push(`${canonicalPath}\n${canonicalQuery(signedPairs, false)}`)
+    if (mayRepeatParameters(this.#head)) targets.push(`${canonicalPath}\n${canonicalQuery(signedPairs, false)}`)
     for (const target of targets) {
       const request = `${method}\n${target}\n${rest}`
       for (const encoding of encodingsOf(request)) {

@@ -15,6 +15,26 @@ import { notImplemented } from './refusals.ts'
 const route = /^\/minio\/(?:(admin|kms)\/v\d+\/|v2\/metrics\/|metrics\/v3|prometheus\/metrics)/
 const adminClient = /madmin|minio-(py|java)/
 
+/** For the steps of set-up scripts that have another form here. */
+const advice: readonly (readonly [RegExp, string])[] = [
+  [
+    /^\/minio\/admin\/v3\/set-config-kv$/,
+    'Give the server variables such as MINIO_NOTIFY_WEBHOOK_ENDPOINT instead: see "holdfast help minio-applications"',
+  ],
+  [
+    /^\/minio\/admin\/v3\/service\?(.*&)?action=restart(&|$)/,
+    'No change by mc needs a restart. Remove this step, or restart "holdfast server" on its machine',
+  ],
+  [
+    /^\/minio\/kms\/v1\/key\/create\b/,
+    'It has names for its master key instead. Declare one with "holdfast defaults set --kms-key NAME", or MINIO_KMS_SECRET_KEY',
+  ],
+]
+
+function adviceFor(target: string): string {
+  return advice.find(([pattern]) => pattern.test(target))?.[1] ?? 'Use the command "holdfast" or its console'
+}
+
 export type S3Handler = (request: RawWebRequest, api?: OtherApi) => ReturnType<RawWebHandler>
 
 export function withMinioAdmin(
@@ -32,7 +52,7 @@ export function withMinioAdmin(
     const api = admin.apiFor(method, request.target)
     if (api !== undefined) return s3(request, api)
     const refusal = isAdmin
-      ? notImplemented("this part of MinIO's admin API", 'Use the command "holdfast" or its console')
+      ? notImplemented("this part of MinIO's admin API", adviceFor(request.target))
       : notImplemented("MinIO's metrics", 'See "holdfast help monitoring"')
     return answerOf({ status: refusal.status, body: errorXml(refusal, { id: '' }) }, {})
   }

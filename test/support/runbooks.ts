@@ -67,6 +67,7 @@ export const runbooks: readonly Runbook[] = [
   ['defaults set --encryption * --minio-compatible *', { by: 'test/real/server-applications.test.ts' }],
   ['defaults set --virtual-host on', { by: 'test/real/server-applications.test.ts' }],
   ['defaults set --undo *', { by: 'test/cli/undo/period.test.ts' }],
+  ['defaults set --kms-key *', { by: 'test/long/security/kms-names.test.ts' }],
   ['undo', { args: 'undo' }],
   ['undo **', { by: 'test/cli/undo/undo.test.ts' }],
   ['erase **', { by: 'test/cli/undo/erase.test.ts' }],

@@ -27,8 +27,10 @@ export function withWebhook(rule: NotificationRule, webhooks: Webhooks): Notific
 
 export function checkTarget(rule: NotificationRule, webhooks: Webhooks): void {
   const [target, format] = [targetOf(rule), webhooks.get(webhookOf(rule))]
-  if (format === 's3' && rule.minioEvents !== undefined) throw unsupportedEvent()
-  if (target === undefined || format !== undefined) return
+  if (target === undefined || format !== undefined) {
+    if (format !== 'minio' && rule.minioEvents !== undefined) throw unsupportedEvent()
+    return
+  }
   // The cluster would refuse the rule too, but would ask for a webhook named "webhook" or "kafka".
   const suffix = target.id === '_' ? '' : `_${target.id}`
   const advice =

@@ -364,6 +364,7 @@ function sharedRightsOf(points: GuardDeps['machine']['points']): SharedRights {
       return {
         lifecycle: pairing?.role === 'replica' ? [] : rulesOf('lifecycle'),
         notifications: subscribedRules(bucket, rulesOf('notifications'), specOf),
+        specOf,
       }
     },
     object: (name, key, versionId) => {

@@ -110,6 +110,31 @@ function ruleTests(): void {
     await allow('app')
     await until('the right arrives', () => subscribe([defaults], kit.main))
   })
+
+  it("need no further right under a policy in MinIO's dialect, unless the webhook has the format s3", async () => {
+    await addWebhook(kit.store, { name: 'plain', url: receiver.origin, signingSecret }, {})
+    const rule = (QueueArn: string): object[] => [{ QueueArn, Events: ['s3:ObjectCreated:*'] }]
+    const allow = (Version: string): Promise<unknown> =>
+      kit.store.access.policies.put('app', {
+        Version,
+        Statement: {
+          Effect: 'Allow',
+          Action: 's3:*',
+          Resource: [`arn:aws:s3:::${bucket}`, `arn:aws:s3:::${bucket}/*`],
+        },
+      })
+    await allow('2012-10-17')
+    await kit.store.access.policies.attach('app', 'alt')
+    await until('the policy arrives', () => subscribe([], kit.alt))
+    expect(await s3Failure(subscribe(rule(minioArn('APP')), kit.alt))).to.include('AccessDenied')
+    await allow('2012-10-17-minio')
+    await until('the dialect arrives', () => subscribe(rule(minioArn('APP')), kit.alt))
+    for (const arn of [arnOf('plain'), minioArn('PLAIN')])
+      expect(await s3Failure(subscribe(rule(arn), kit.alt)), arn).to.include('AccessDenied')
+    expect((await rules()).map(({ QueueArn }) => QueueArn)).to.deep.equal([minioArn('APP')])
+    bucket = await kit.bucket()
+    expect(await s3Failure(subscribe(rule(minioArn('APP')), kit.alt))).to.include('AccessDenied')
+  })
 }
 
 function deliveryTests(): void {

@@ -102,7 +102,7 @@ describe('importing users from MinIO', () => {
       ])
       const { names } = await store.importUsers(archive, { owner: 'root', dryRun: true })
       expect(names[0]?.notes).to.deep.equal([
-        'its policy: a new notification rule also needs holdfast:SubscribeWebhook',
+        'its policy: a new notification rule also needs holdfast:SubscribeWebhook, unless its webhook has the format minio',
         'its parent minioadmin is taken to be the current root user',
       ])
       await login('backup').buckets.create('backups')

@@ -3,7 +3,13 @@
 import type { ClusterAction, S3Action } from '../../../model/access/actions.ts'
 import type { Tags } from '../../../model/objects/attributes.ts'
 import type { BucketChange, LifecycleRule } from '../../../model/objects/bucket-config.ts'
-import { arnOf, type NotificationRule, parseSubscriptions, webhookOf } from '../../../model/replication/webhooks.ts'
+import {
+  arnOf,
+  formatOf,
+  type NotificationRule,
+  parseSubscriptions,
+  webhookOf,
+} from '../../../model/replication/webhooks.ts'
 import { bucketResource, type Context, type Effect, objectResource } from '../request.ts'
 
 export interface ImpliedRequest {
@@ -19,6 +25,8 @@ export interface SettingsInForce {
   readonly lifecycle: readonly LifecycleRule[]
   /** The rules for the webhooks to which the bucket is subscribed. */
   readonly notifications: readonly NotificationRule[]
+  /** The spec of a webhook's job. */
+  readonly specOf?: (webhook: string) => string | undefined
 }
 
 /** A rule can outlive its webhook, and a subscription its bucket. Neither alone counts for a successor of the same name. */
@@ -35,6 +43,13 @@ export function subscribedRules(
 /** A background job will do this to the objects under a prefix. */
 export const byJob: Effect = { needsNoAllow: true, isPrefix: true, isDelegated: true }
 
+/** MinIO's targets are open to all who may put a bucket's rules. So is a webhook in its format, for a policy in its dialect. */
+function subscription(bucket: string, webhook: string, spec = ''): ImpliedRequest {
+  const request = { action: 'holdfast:SubscribeWebhook', resource: arnOf(webhook) } as const
+  const partOf = { action: 's3:PutBucketNotification', resource: bucketResource(bucket) }
+  return formatOf(spec) === 'minio' ? { ...request, effect: { partOf } } : request
+}
+
 export function impliedBySettings(bucket: string, change: BucketChange, before: SettingsInForce): ImpliedRequest[] {
   const resource = bucketResource(bucket)
   const kept = new Set(before.lifecycle.map(expiryText))
@@ -42,8 +57,9 @@ export function impliedBySettings(bucket: string, change: BucketChange, before: 
   const implied = rules.flatMap((rule) => deletesOf(bucket, rule))
   for (const rule of change.notifications ?? []) {
     const { prefix = '', suffix = '' } = rule
-    const earlier = before.notifications.filter((one) => webhookOf(one) === webhookOf(rule))
-    if (earlier.length === 0) implied.push({ action: 'holdfast:SubscribeWebhook', resource: arnOf(webhookOf(rule)) })
+    const webhook = webhookOf(rule)
+    const earlier = before.notifications.filter((one) => webhookOf(one) === webhook)
+    if (earlier.length === 0) implied.push(subscription(bucket, webhook, before.specOf?.(webhook)))
     if (earlier.some((one) => prefix.startsWith(one.prefix ?? '') && suffix.endsWith(one.suffix ?? ''))) continue
     // Events hold the names of objects.
     const effect = { ...byJob, isPrefix: false, listsKeys: true, partOf: { action: 's3:PutBucketNotification' } }

@@ -13,7 +13,8 @@ export function lossesOf(policy: Policy): string[] {
   const losses = [
     allows('admin:ListServiceAccounts') &&
       'it gives no rights on the cluster: attach admin, operator or monitor for those',
-    allows('s3:PutBucketNotification') && 'a new notification rule also needs holdfast:SubscribeWebhook',
+    allows('s3:PutBucketNotification') &&
+      'a new notification rule also needs holdfast:SubscribeWebhook, unless its webhook has the format minio',
     allows('s3:ListenBucketNotification') &&
       !allows('s3:PutBucketNotification') &&
       'listening for events needs the change feed: run "holdfast bucket feed BUCKET on"',

@@ -246,14 +246,15 @@ export function currentBucket(call: S3Call): Promise<BucketDetails> {
 async function settingsInForce(call: S3Call, change: BucketChange): Promise<SettingsInForce> {
   const config = (change.lifecycle ?? change.notifications) ? (await currentBucket(call)).config : {}
   const rules = (change.notifications && config.notifications) ?? []
-  const jobs = rules.length === 0 ? [] : (await call.store.admin.jobs.list({ signal: call.signal })).jobs
+  const jobs = change.notifications ? (await call.store.admin.jobs.list({ signal: call.signal })).jobs : []
   const specOf = (name: string): string | undefined =>
     jobs.find((job) => job.kind === 'webhook' && job.name === name)?.spec
   const lifecycle = (change.lifecycle && config.lifecycle) ?? []
   const isReplica =
     lifecycle.length > 0 &&
     (await call.store.replica.pairing(call.bucketName, { signal: call.signal }))?.role === 'replica'
-  return { lifecycle: isReplica ? [] : lifecycle, notifications: subscribedRules(call.bucketName, rules, specOf) }
+  const notifications = subscribedRules(call.bucketName, rules, specOf)
+  return { lifecycle: isReplica ? [] : lifecycle, notifications, specOf }
 }
 
 /** The bucket key goes with the encryption that it came with. It is named only if set: version 3 refuses the name. */

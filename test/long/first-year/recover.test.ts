@@ -1,4 +1,4 @@
-/** Runs every block of docs/operating/recover.md on three default servers, after the loss that it answers. The tests run in order. */
+/** Runs the blocks of docs/operating/recover.md on three default servers, each after the loss that it answers. The tests run in order. */
 
 import { expect } from 'chai'
 import { filled, Guide, printedKey } from '../../support/guides/guide.ts'
@@ -137,6 +137,8 @@ needsDrives().describe('long: the page on recovery', () => {
   })
 
   it('restores all metadata from the data disks', async () => {
+    // The section before this one needs a witness. test/long/server/witness-restore.test.ts runs its commands.
+    for (const part of ['has newer changes', '--restore', 'takeover']) guide.next(part)
     const [first, ...others] = team.servers
     for (const host of team.servers.toReversed())
       await host.run(`sudo systemctl stop holdfast-server; sudo find ${dataDirectory} -mindepth 1 -delete`)

@@ -70,7 +70,9 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('volume attach on
         hasNetwork: true,
       })
       guests.push(guest)
-      await until(`the ${boot} boot ends`, () => guest.child.exitCode !== null, 400_000)
+      await until(`the ${boot} boot ends`, () => guest.child.exitCode !== null, 400_000).catch((error: Error) =>
+        expect.fail(`${error.message}\n${guest.output()}`),
+      )
       expect(guest.output(), guest.output()).to.include('guest: done')
       const { attachment } = JSON.parse(await server.ok('volume info vm1 --json')) as VolumeEntry
       expect(attachment).to.equal(null)

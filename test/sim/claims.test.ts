@@ -59,9 +59,7 @@ describe("sim: the judge's volume", () => {
   })
 })
 
-describe('sim: claims', function () {
-  this.timeout(120_000)
-
+describe('sim: claims', () => {
   /** One round, by default on three machines with two disks each. Resolves to its steps and counts. */
   async function run(loss: string, other: Partial<ClaimsPlan> = {}, fault: FirstFault = 'none'): Promise<string> {
     const round = { changes: 2, fault, waitMs: 0, claim: claims.find((claim) => claim.loss === loss)! }

@@ -9,9 +9,7 @@ import { drawPairPlan, type PairPlan } from '../../src/sim/pair/plan.ts'
 import { defaultSettings, PairScenario } from '../../src/sim/pair/scenario.ts'
 import { turns } from '../../tools/turns.ts'
 
-describe('sim: two servers and a witness', function () {
-  this.timeout(120_000)
-
+describe('sim: two servers and a witness', () => {
   const run = async (seed: number, plan?: PairPlan): Promise<string> =>
     (await new PairScenario({ turns, seed, chaosMs: 0, healMs: 0 }, nodeCrypto, plan).run()).plan
 

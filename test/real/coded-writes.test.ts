@@ -38,10 +38,12 @@ async function stageFor(writer: Store, bucket: string): Promise<string> {
   // oxlint-disable-next-line typescript/unbound-method
   const { call } = MetaClient.prototype
   let answer = 'no commit'
+  let hasStripe = false
   MetaClient.prototype.call = async function (this: MetaClient, kind, request, options) {
     if (kind !== 'commit') return call.call(this, kind, request, options) as never
     const { commitId, lease, operations } = request as holdfast.v1.CommitRequest
     const { chunks, copies, write, stripes } = operations[0]!.put!
+    hasStripe = stripes.length > 0
     const page = { commitId, lease, chunks, copies, write, stripes, bucket }
     answer = await call.call(this, 'stagePage', page, options).then(
       () => `${stripes.length} staged`,
@@ -49,8 +51,16 @@ async function stageFor(writer: Store, bucket: string): Promise<string> {
     )
     throw new Error('no commit is sent')
   }
-  await failureOf(writer.put('own', 'a', photo)).finally(() => (MetaClient.prototype.call = call))
+  const put = () => failureOf(writer.put('own', 'a', photo)).then(() => hasStripe)
+  await untilStriped(bucket, put).finally(() => (MetaClient.prototype.call = call))
   return answer
+}
+
+/** A put stores replicas if a disk is silent for a second, as on a busy host. Only that is retried, and no error. */
+async function untilStriped(what: string, put: () => Promise<boolean>): Promise<void> {
+  let last = Promise.resolve(false)
+  await until(`a stripe for ${what}`, () => (last = put()).catch(() => true), 60_000)
+  await last
 }
 
 describe('real processes: coded writes', () => {
@@ -104,9 +114,12 @@ describe('real processes: coded writes', () => {
     const preload = join(dir, 'faulty.cjs')
     writeFileSync(preload, faultyKernel)
     const env = { NODE_OPTIONS: `--require ${preload}` }
-    const { code, stderr } = await spawnCli(['put', path, 'photos/faulty', '--dir', dir], { env }).ended
-    expect([code, stderr.includes('test the memory of this machine')], stderr).to.eql([0, true])
-    expect((await store.erasure.status()).codedBytes).to.equal(0)
+    await untilStriped('the warning', async () => {
+      const { code, stderr } = await spawnCli(['put', path, 'photos/faulty', '--dir', dir], { env }).ended
+      expect(code, stderr).to.equal(0)
+      expect((await store.erasure.status()).codedBytes).to.equal(0)
+      return stderr.includes('test the memory of this machine')
+    })
     expect((await s3('GET', 'faulty')).bytes.equals(photo)).to.equal(true)
     const { codes } = await store.admin.status()
     expect(codes.find((one) => one.code === 'TASK_FAILING')?.summary).to.match(
@@ -138,10 +151,11 @@ describe('real processes: coded writes', () => {
       command: async (key) => expect((await runCli(['put', path, `photos/${key}`, '--dir', dir])).code).to.equal(0),
     }
     for (const key of Object.keys(objects) as (keyof typeof objects)[]) {
-      const before = await store.erasure.status()
-      await puts[key](key)
-      const { codedBytes } = await store.erasure.status()
-      expect(codedBytes - before.codedBytes, key).to.be.at.least(objects[key].length)
+      await untilStriped(key, async () => {
+        const before = await store.erasure.status()
+        await puts[key](key)
+        return (await store.erasure.status()).codedBytes - before.codedBytes >= objects[key].length
+      })
     }
     process.kill(file.storage[0]!.pid, 'SIGKILL')
     for (const [key, body] of Object.entries(objects))

@@ -112,6 +112,7 @@ export const errorReasons = [
   'directory-absent',
   'stripe-refused',
   'newer-changes',
+  'machine-silent',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

@@ -1,13 +1,21 @@
 /** The calls of `store.admin.rescue`. */
 
-import { rescueOutcomes, type RescueProof, type RescueRun, type RescueStatus } from '../../model/rescue/rescue.ts'
+import { isStoreError } from '../../model/errors.ts'
+import {
+  rescueOutcomes,
+  type RescueProof,
+  type RescueRun,
+  type RescueStatus,
+  type RescueTurn,
+} from '../../model/rescue/rescue.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { forLongWork } from '../call/long-work.ts'
+import { forLongWork, patienceMs } from '../call/long-work.ts'
 import { pick } from '../call/required-fields.ts'
 import { sleep, within } from '../call/scope.ts'
 import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { metaTimesDefault } from '../meta/session.ts'
 import type { RescueAdmin } from './types.ts'
 
 const waitMs = 1000
@@ -33,25 +41,42 @@ export function rescueStatusOf({ proven, runs, running }: holdfast.v1.RescueStat
   return { proven: proven ? runOf(proven) : null, runs: runs?.map(runOf) ?? [], running: running || null }
 }
 
+/** The leader itself has answered, so another meta node would not help. */
+function isSilent(error: unknown): boolean {
+  return isStoreError(error) && error.details.reason === 'machine-silent'
+}
+
+function endOf({ machine, number }: RescueTurn): (run: RescueRun) => boolean {
+  return (run) => run.machine === machine && run.number >= number
+}
+
 export function createRescueAdmin(clock: Clock, meta: MetaCaller): RescueAdmin {
   return {
     rehearse: ({ machine = '', onRequested, ...limits } = {}) =>
       within(clock, limits, 'rehearse an export', async (signal) => {
         checkText(machine, 'the machine')
         const patient = forLongWork(clock, meta)
-        const turn = pick(
-          await meta.call('directRescue', { step: 'request', machine }, { signal }),
-          'machine',
-          'number',
-        )
-        onRequested?.(turn.machine)
+        const startMs = clock.monotonicMs()
+        let heardMs = startMs
+        let turn: RescueTurn | undefined
         for (;;) {
+          try {
+            // The request is repeated, because a new leader does not know it.
+            const request = { step: 'request', machine, ...turn }
+            const reply = await patient.call('directRescue', request, { signal, final: isSilent })
+            if (turn === undefined) onRequested?.(reply.machine)
+            turn ??= pick(reply, 'machine', 'number')
+            heardMs = clock.monotonicMs()
+          } catch (error) {
+            const limitMs = metaTimesDefault.retryMs + patienceMs(heardMs - startMs)
+            if (!isSilent(error) || clock.monotonicMs() - heardMs >= limitMs) throw error
+            if (machine === '') turn = undefined
+          }
           await sleep(clock, waitMs, signal)
+          if (turn === undefined) continue
           const { rescue } = await patient.call('status', {}, { signal })
-          const run = rescue?.runs?.map(runOf).find((one) => one.machine === turn.machine && one.number >= turn.number)
+          const run = rescue?.runs?.map(runOf).find(endOf(turn))
           if (run !== undefined) return run
-          // A new leader does not know the request.
-          await patient.call('directRescue', { step: 'request', ...turn }, { signal })
         }
       }),
     poll: (machine, limits = {}) =>

@@ -8,7 +8,7 @@ export type { RescueProof, RescueReport, RescueRun, RescueStatus, RescueTurn } f
 export interface RehearseOptions extends CallLimits {
   /** A machine with a meta node. Default: one whose last rehearsal failed, or else the one whose last is oldest. */
   readonly machine?: string | undefined
-  /** Called once, with the machine that will rehearse. */
+  /** Called with the machine that will rehearse. Without `machine`, it is called again if that one goes silent. */
   readonly onRequested?: ((machine: string) => void) | undefined
 }
 

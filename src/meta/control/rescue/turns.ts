@@ -46,8 +46,10 @@ export class RescueTurns {
       throw new StoreError('NOT_FOUND', 'only the machines of "holdfast server" keep backups on their disks')
     this.#checkMember(machine)
     if (number !== 0 && number < this.#nextOf(machine)) return { machine, number }
-    if (!this.#awake().includes(machine))
-      throw new StoreError('UNAVAILABLE', `the server of machine ${machine} does not answer: see "holdfast machine ls"`)
+    if (!this.#awake().includes(machine)) {
+      const message = `the server of machine ${machine} does not answer: see "holdfast machine ls"`
+      throw new StoreError('UNAVAILABLE', message, { outcome: 'definite', details: { reason: 'machine-silent' } })
+    }
     this.#requested.add(machine)
     return { machine, number: this.#nextOf(machine) }
   }

@@ -4,7 +4,11 @@ import { expect } from 'chai'
 import type { RescueRecord } from '../../../../src/core/meta/rescue/schema.ts'
 import { RescueTurns } from '../../../../src/meta/control/rescue/turns.ts'
 import type { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
-import type { RescueReport } from '../../../../src/model/rescue/rescue.ts'
+import { StoreError } from '../../../../src/model/errors.ts'
+import type { RescueReport, RescueTurn } from '../../../../src/model/rescue/rescue.ts'
+import type { MetaCaller } from '../../../../src/sdk/meta/calls.ts'
+import { createRescueAdmin } from '../../../../src/sdk/rescue/admin.ts'
+import { ManualClock } from '../../../support/fakes/manual-clock.ts'
 
 const hourMs = 3_600_000
 const proof = { objects: 1, heldObjects: 1, readBytes: 1, metadataMs: 1, filesMs: 1 }
@@ -133,5 +137,54 @@ describe('the turns to rehearse an export', () => {
     expect(await cluster.pass(60)).to.eql(['49 a'])
     cluster.jumpMs = 1000 * hourMs
     expect([await cluster.pass(24), cluster.codes]).to.eql([[], []])
+  })
+})
+
+describe('a request to rehearse an export', () => {
+  /** Machine a is silent for `silentSeconds` from the request on. Resolves to the chosen machines and the outcome. */
+  async function request(machine: string, silentSeconds: number): Promise<string[]> {
+    const [cluster, clock] = [new Cluster(), new ManualClock()]
+    const call = async (kind: string, turn: RescueTurn, { final }: { final?: (error: unknown) => boolean }) => {
+      try {
+        return kind === 'status'
+          ? { rescue: cluster.turns.status() }
+          : cluster.turns.request({ ...turn, number: turn.number ?? 0 })
+      } catch (error) {
+        // The session takes a retried UNAVAILABLE for the loss of the leader.
+        throw final?.(error) === true ? error : new StoreError('NO_QUORUM', 'no meta node leads')
+      }
+    }
+    const events: string[] = []
+    const state = { hasEnded: false }
+    void createRescueAdmin(clock, { call } as unknown as MetaCaller)
+      .rehearse({ machine, onRequested: (chosen) => events.push(chosen) })
+      .then(
+        (run) => events.push(`${run.outcome} on ${run.machine}`),
+        (error: StoreError) => events.push(`${error.code}: ${error.message}`),
+      )
+      .finally(() => (state.hasEnded = true))
+    for (let second = 0; second < 300 && !state.hasEnded; second++) {
+      await new Promise(setImmediate)
+      for (const member of second < silentSeconds ? ['b', 'c'] : cluster.members) {
+        const number = await cluster.turns.poll(member, false)
+        if (number > 0) await cluster.turns.report({ machine: member, number }, passed)
+      }
+      cluster.nowMs += 1000
+      clock.advance(1000)
+    }
+    return events
+  }
+
+  it('moves to another machine if the one that the leader chose goes silent', async () => {
+    expect(await request('', Infinity)).to.eql(['a', 'b', 'passed on b'])
+  })
+
+  it('waits for a named machine that restarts', async () => {
+    expect(await request('a', 60)).to.eql(['a', 'passed on a'])
+  })
+
+  it('names a machine that stays silent, and does not report a lost quorum', async () => {
+    const [, outcome] = await request('a', Infinity)
+    expect(outcome).to.match(/^UNAVAILABLE: .*the server of machine a does not answer/)
   })
 })

@@ -6,7 +6,6 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -14,7 +13,7 @@ import { connect, type JobLag, type Store } from '../src/main/index.ts'
 import { circumstances, median, nowMs, pause, quantile, rounded, say, writeResults } from './lib/figures.ts'
 import { type BenchCluster, peakMebibytes, runCli, runInScratch, startCluster, stopAtEnd } from './lib/processes.ts'
 import { measureWire } from './lib/replication-wire.ts'
-import { familyOf } from './lib/usage.ts'
+import { commandLineOf, familyOf } from './lib/usage.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 
 const small = randomBytes(4096)
@@ -167,7 +166,7 @@ async function measureBacklog(setup: Setup): Promise<object> {
   const watchedSeconds = 2 * rounds * seconds
   await pause(1000 * watchedSeconds)
   const delivered = changes - (await lagOf(setup)).lagObjects
-  const isReplicator = (pid: number): boolean => readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('\0replicator\0')
+  const isReplicator = (pid: number): boolean => commandLineOf(pid).includes('\0replicator\0')
   const pid = familyOf(source.process.pid ?? 0).find(isReplicator)
   if (pid === undefined) throw new Error('no replicator runs')
   return { changes, watchedSeconds, delivered, peakMiB: rounded(peakMebibytes(pid)) }

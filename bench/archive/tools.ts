@@ -1,14 +1,14 @@
 /** The two programs that the benchmark compares, each with a prefix of its own in one S3 store, or with a directory. */
 
 import { spawn } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, type Store } from '../../src/main/index.ts'
 import { archiveStateOf, type ArchiveState } from '../../src/model/archive/state.ts'
 import { Machine } from '../large-cluster/servers.ts'
 import { cpuOf, nowMs, pause } from '../lib/figures.ts'
 import { binPath, endProcess, outputOf, peakMebibytes, stopAtEnd } from '../lib/processes.ts'
-import { childrenOf, familyOf } from '../lib/usage.ts'
+import { childrenOf, commandLineOf, familyOf } from '../lib/usage.ts'
 import { freePorts, loopback } from '../peers/daemons.ts'
 import type { S3Access } from '../peers/s3-store.ts'
 import { bucketPath, Client, elements } from '../s3/client.ts'
@@ -146,7 +146,7 @@ export class Server {
   }
 
   #archiver(): number {
-    const isArchiver = (pid: number): boolean => readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('--archive-dir')
+    const isArchiver = (pid: number): boolean => commandLineOf(pid).includes('--archive-dir')
     const pid = childrenOf(this.machine.pid).find(isArchiver)
     if (pid === undefined) throw new Error('the server has no archiver')
     return pid

@@ -77,9 +77,14 @@ export function threadSecondsOf(pids: readonly number[]): Map<number, number> {
   return seconds
 }
 
+/** The words are separated by NUL. Empty if the process has ended, as a server's helpers do at any time. */
+export function commandLineOf(pid: number): string {
+  return readIfRunning(`/proc/${pid}/cmdline`)
+}
+
 /** The gateway workers among the children of a process. */
 export function workersOf(parent: number): number[] {
-  return childrenOf(parent).filter((pid) => readIfRunning(`/proc/${pid}/cmdline`).includes('worker-program'))
+  return childrenOf(parent).filter((pid) => commandLineOf(pid).includes('worker-program'))
 }
 
 /** Throws if a process has ended, because the sum would be too low. */

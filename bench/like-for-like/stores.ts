@@ -7,7 +7,7 @@ import { connect } from '../../src/main/index.ts'
 import { readClusterFile } from '../../src/main/local/cluster-file.ts'
 import { pause } from '../lib/figures.ts'
 import { stopAtEnd } from '../lib/processes.ts'
-import { familyCpuOf, familyOf } from '../lib/usage.ts'
+import { commandLineOf, familyCpuOf, familyOf } from '../lib/usage.ts'
 import { Daemons } from '../peers/daemons.ts'
 import { minioEnv } from '../peers/minio.ts'
 import type { S3Access, S3Store } from '../peers/s3-store.ts'
@@ -48,7 +48,7 @@ function machinesOf(layout: Layout, directory: string): [Machine, ...Machine[]] 
 
 /** Such as `meta 41`, so that the results show which process used the CPU. */
 function nameOf(pid: number): string {
-  const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
+  const words = commandLineOf(pid).split('\0')
   const command = words.slice(1).find((word) => /^[a-z][a-z3]+$/.test(word))
   return `${command ?? basename(words[0] ?? '')} ${pid}`
 }
@@ -68,7 +68,7 @@ async function serving(daemons: Daemons, machines: readonly Machine[], access: S
     get pids() {
       return Object.fromEntries(
         Object.values(daemons.pids)
-          .flatMap(familyOf)
+          .flatMap((root) => familyOf(root).filter((pid) => pid === root || commandLineOf(pid) !== ''))
           .map((pid) => [nameOf(pid), pid]),
       )
     },

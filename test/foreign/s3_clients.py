@@ -89,3 +89,5 @@ def with_deltalake(bucket):
 
 globals()[f"with_{sys.argv[1]}"](sys.argv[2])
 print("ok", flush=True)
+# Arrow's threads may still be freeing Python's buffers. That aborts an interpreter that shuts down (apache/arrow#34314).
+os._exit(0)

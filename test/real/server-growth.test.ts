@@ -62,7 +62,10 @@ describe('real processes: a single process under load', () => {
     const load = fullLoad(access)
     const opened = until('the workers have all connections', haveMoved).then(async () => {
       const idle = new Connection(new Signer(access), access.endpoints[0]!, access.ca)
-      await idle.getRange(large.path, large.payload, 0, 10)
+      // After a rebalancing, the client reconnects. The server closes a connection that never sends a request.
+      const isKept = async (): Promise<boolean> =>
+        !/connection: close/i.test(await idle.getRange(large.path, large.payload, 0, 10))
+      await until('a worker keeps the connection open', isKept)
       return { idle, download: await openAnswer(access, large.path), listener: await listenForEvents(access, 'late') }
     })
     await load.whileWaiting(opened)

@@ -165,6 +165,19 @@ describe('test runner: results', () => {
     )
   })
 
+  it('end a part at the limit, unless it runs in the background and still prints', async function () {
+    this.timeout(60_000)
+    const limited = (name: string, group: Group, script: string): Promise<Result> =>
+      runPart({ name, group, command: ['sh', '-c', script] }, join(directory, name), {}, 8000)
+    const printing = 'for i in $(seq 24); do echo "1 runs passed"; sleep 0.5; done'
+    const results = await Promise.all([
+      limited('starved', 'background', printing),
+      limited('silent', 'background', 'echo "1 runs passed"; exec sleep 50'),
+      limited('foreground', 'real', printing),
+    ])
+    expect(results.map(({ failed }) => failed)).to.eql([0, 1, 1])
+  })
+
   async function runTests(source: string, flags: string[] = [], shard = '1/1'): Promise<Result> {
     const file = join(directory, 'sample.mjs')
     await writeFile(file, `import { requires } from '${import.meta.resolve('../support/requires.js')}'\n${source}`)

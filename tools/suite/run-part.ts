@@ -2,6 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { fstatSync } from 'node:fs'
 import { open, readFile } from 'node:fs/promises'
 import { stripVTControlCharacters } from 'node:util'
 import type { Part } from './part.ts'
@@ -22,8 +23,8 @@ export interface Result {
   readonly output: string
 }
 
-/** A part that runs longer hangs. */
-const limitMs = 45 * 60_000
+/** A part that runs longer hangs. A background part gets little CPU time beside others, so its time counts from its last output. */
+const limitMsDefault = 45 * 60_000
 const cpuSampleMs = 1000
 
 function sumOf(output: string, pattern: RegExp): number {
@@ -31,7 +32,12 @@ function sumOf(output: string, pattern: RegExp): number {
 }
 
 /** The output goes to the file `log`, not to a pipe, which a process that a test left behind would keep open. */
-export async function runPart(part: Part, log: string, env: Readonly<Record<string, string>>): Promise<Result> {
+export async function runPart(
+  part: Part,
+  log: string,
+  env: Readonly<Record<string, string>>,
+  limitMs: number = limitMsDefault,
+): Promise<Result> {
   const [program, ...args] = part.group === 'background' ? ['nice', '-n', '10', ...part.command] : part.command
   const startMs = performance.now()
   const file = await open(log, 'w')
@@ -39,7 +45,13 @@ export async function runPart(part: Part, log: string, env: Readonly<Record<stri
   // The timeout option of spawn would keep its timer running when the program does not start.
   const limit = setTimeout(() => child.kill(), limitMs)
   const meter = new CpuMeter(child.pid ?? -1)
-  const sampler = setInterval(() => meter.sample(readProcessTimes()), cpuSampleMs)
+  let printedBytes = 0
+  const sampler = setInterval(() => {
+    meter.sample(readProcessTimes())
+    const { size } = fstatSync(file.fd)
+    if (part.group === 'background' && size > printedBytes) limit.refresh()
+    printedBytes = size
+  }, cpuSampleMs)
   const failure = await once(child, 'exit').then(
     ([code, signal]) => (code === 0 ? undefined : `ended with ${code ?? signal}`),
     (error: unknown) => `did not start: ${String(error)}`,

@@ -28,12 +28,17 @@ export const addressFaults: Readonly<Record<string, Fault>> = {
   'silent-machine': {
     // The worst case: the kernel still acknowledges the last requests, so their clients have nothing to send again.
     begin: async (holder, { network }) => {
+      // A silent machine accepts no new connection. The kernel would do so for the stopped server, which cannot report it.
+      const chain = 'chain input { type filter hook input priority 0; tcp dport 7480 tcp flags syn drop; }'
+      await holder.machine.run(`nft 'table inet silent { ${chain}; }'`)
+      await pause(150)
       holder.program.signal('SIGSTOP')
       await pause(150)
       await network.plug(holder.machine, 'out')
     },
     end: async (holder, site) => {
       await until('it has given up the address', async () => !(await site.holders()).includes(holder))
+      await holder.machine.run('nft delete table inet silent')
       await site.network.plug(holder.machine, 'in')
       await killAndStart(holder)
     },

@@ -40,6 +40,7 @@ class Load {
         succeeded()
         this.#rounds[index]!++
       } catch (error) {
+        process.stderr.write(`client ${index}: ${String(error)}\n`)
         result[(error as Error).name === 'NoSuchKey' ? 'lost' : 'failures'].push(String(error))
       }
       await pause(60)

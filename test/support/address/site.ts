@@ -143,7 +143,13 @@ export class AddressSite {
   async underLoad(retries: boolean, fault: () => Promise<unknown>): Promise<LoadResult> {
     const ask = async (command: LoadCommand): Promise<LoadResult> => {
       this.#load.child.send(command)
-      const [answer] = await once(this.#load.child, 'message', { signal: AbortSignal.timeout(50_000) })
+      const [answer] = await once(this.#load.child, 'message', { signal: AbortSignal.timeout(50_000) }).catch(
+        async () => {
+          throw new Error(
+            `a client is not served. The client machine's connections:\n${await this.client.run('ss -tnoi')}`,
+          )
+        },
+      )
       return answer as LoadResult
     }
     const { accessKeyId, secretAccessKey } = readClusterFile(this.first.dir)!.s3!

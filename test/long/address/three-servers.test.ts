@@ -69,6 +69,22 @@ requires(...addressNeeds()).describe('the floating address of three servers', ()
     })
   }
 
+  it('resets a connection that the kernel has accepted for a hung server', async () => {
+    const holder = await site.untilSettled()
+    const script = `$| = 1; print "ready"; <STDIN>; $s = IO::Socket::INET->new("${floating}:7480") or die; sysread $s, $_, 1; print $!`
+    const client = site.client.spawn(['perl', '-MIO::Socket::INET', '-e', script], ['pipe', 'pipe', 'pipe'])
+    await until('the client is ready', () => client.output.includes('ready'))
+    const fault = addressFaults['hang-server']!
+    fault.begin(holder, site)
+    try {
+      client.child.stdin!.end('\n')
+      await until('the client ends', () => !client.isRunning, 20_000)
+      expect(client.output).to.include('Connection reset')
+    } finally {
+      await fault.end!(holder, site)
+    }
+  })
+
   it('reports a firewall that drops VRRP', async () => {
     const holder = await site.untilSettled()
     const { machine } = site.servers.find((one) => one !== holder)!

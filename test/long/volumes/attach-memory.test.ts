@@ -109,13 +109,14 @@ requires(...debianNeeds, programs, guestNeeds(files)).describe('a mount on a ser
   })
 
   it('writes three times its page cache, outlives the OOM killer, and reads all back', async function () {
-    this.timeout(1_000_000)
+    this.timeout(2_500_000)
     folder = mkdtempSync(join(tmpdir(), 'holdfast-memory-'))
     const seed = Buffer.alloc(2 ** 20, 'a pattern of odd length')
     const disks = await makeDebianDisks(join(folder, 'opt'), { script: job, watchdog, copy, seed })
     const { child, output } = (guest = await bootDebian(files as GuestFiles, folder, { script: 'script', disks }))
     const hasEnded = (): boolean => child.exitCode !== null || /guest: (done|stalled)/.test(output())
-    await until('the guest ends or stalls', hasEnded, 900_000).catch(() => undefined)
+    // The watchdog finds a stall. Under emulation on a busy host, the start of the server alone can take six minutes.
+    await until('the guest ends or stalls', hasEnded, 2_400_000).catch(() => undefined)
     expect(output(), output()).to.include('guest: done')
     expect(output()).to.match(/^synced .* oom_kill [1-9]/m)
     expect(output()).to.include('the OOM killer was called')

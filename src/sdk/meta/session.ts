@@ -175,6 +175,9 @@ export class MetaClient implements MetaCaller {
     /** The last failure other than cancellation. A local resource error takes precedence over later remote errors. */
     let last: StoreError | undefined
     let tls: TlsFailures | undefined
+    /** A node that answered pings while an attempt timed out. */
+    let busyAddress: string | undefined
+    let leftMs = 0
     const abortError = (): StoreError =>
       this.#abortError(kind, options.signal, last, unknown, clock.monotonicMs() - startMs)
     if (this.#key !== undefined || this.#pin.checked() !== undefined) await this.checked(options.signal)
@@ -188,7 +191,9 @@ export class MetaClient implements MetaCaller {
       }
       const link = this.#current()
       const waitedMs = attempt === 1 ? 0 : clock.monotonicMs() - startMs
-      const answer = await this.#attempt(link, kind, request, options, waitedMs, onProgress)
+      // An abandoned read loses its work, so short attempts might never succeed on a busy leader.
+      const leastMs = link.address === busyAddress ? leftMs : 0
+      const answer = await this.#attempt(link, kind, request, options, { waitedMs, leastMs, onProgress })
       const foreign = this.#pin.refusal()
       if (foreign !== undefined) throw asUnknown(foreign)
       if (answer.ok) return answer.reply
@@ -223,6 +228,8 @@ export class MetaClient implements MetaCaller {
       const limitMs = slowMs + queuedMs + allowanceMs(clock) + this.#retryMs(options.extraRetryMs)
       const spentMs = this.#running.monotonicMs() - triedSinceMs
       if (spentMs >= limitMs) throw this.#exhausted(kind, last, unknown, spentMs)
+      if (error.code === 'TIMEOUT' && link.answered && !options.isLongPoll) busyAddress = link.address
+      leftMs = this.#retryMs(options.extraRetryMs) - spentMs
       options.failing?.(this.#exhausted(kind, last, unknown, spentMs))
       if (isSuperseded || (hinted && redirects++ < redirectsFree)) continue
       const delayMs = this.#retries.delayMs(attempt, error.details.retryAfterMs) + observedDelayMs(clock)
@@ -242,13 +249,12 @@ export class MetaClient implements MetaCaller {
     kind: K,
     request: MetaRequestOf<K>,
     options: MetaCallOptions<K>,
-    waitedMs: number,
-    onProgress: () => void,
+    { waitedMs, leastMs, onProgress }: { waitedMs: number; leastMs: number; onProgress: () => void },
   ): Promise<{ ok: true; reply: MetaReplyOf<K> } | { ok: false; error: StoreError }> {
     const { attemptMs, queueMs = 0 } = this.#times
     // A node that has never answered gets less time, because it is probably down.
     const ownMs = link.answered ? (options.attemptMs ?? attemptMs) : Math.max(options.attemptMs ?? 0, attemptMs / 2)
-    const timeoutMs = ownMs + queueMs
+    const timeoutMs = Math.max(ownMs, Math.floor(leastMs)) + queueMs
     try {
       const ticket = options.ticket?.()
       const { signal, trace, isLongPoll } = options

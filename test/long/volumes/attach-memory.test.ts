@@ -22,15 +22,19 @@ const pieces = (3 * cacheMiB) / pieceMiB
 
 const readText = 'sub text { open my $file, "<", $_[0] or return ""; local $/; <$file> }'
 
-/** Reports when the device has answered no request for 60 s. It locks its pages with mlockall, and allocates little. */
+/**
+ * Reports when, for 60 s, the device has answered no request and the server's disk has not got another 4 MiB. A flush waits
+ * for all spooled writes, which can take minutes under emulation. It locks its pages with mlockall, and allocates little.
+ */
 const watchdog = String.raw`${readText}
 $| = 1;
 syscall 151, 3;
 until ($quiet == 60) {
   sleep 1;
   @stat = split " ", text "/sys/block/$ARGV[0]/stat";
-  $quiet = "@stat[0, 4]" eq $last ? $quiet + 1 : 0;
-  $last = "@stat[0, 4]";
+  $sectors = (split " ", text "/sys/block/vda/stat")[6];
+  next if "@stat[0, 4]" eq $last && $sectors - $stored < 8192 && ++$quiet;
+  ($quiet, $last, $stored) = (0, "@stat[0, 4]", $sectors);
 }
 print text("/proc/meminfo"), text("/proc/pressure/memory");
 opendir $all, "/proc";

@@ -112,7 +112,9 @@ describe('long: erasure coding from the command line', function () {
     expect(status.skipped).to.have.length(1)
     expect(status.skipped[0]).to.include({ reason: 'too-small', objects: 1, bytes: small.length })
     await untilDisksHold(3 * largeBytes - status.savedBytes)
-    expect(await holdfast('erasure status photos')).to.match(/^photos +4\+2 +0s +52 MiB +0 B +78 MiB +0 B +22 B$/m)
+    expect(await holdfast('erasure status photos')).to.match(
+      /^photos +4\+2 +0s +52 MiB +0 B +78 MiB +0 B +22 B +coded at once$/m,
+    )
     expect(await holdfast('status')).to.match(/^healthy[^]*^erasure +52 MiB coded, 78 MiB of disk space saved$/m)
     await expectIntact()
   })

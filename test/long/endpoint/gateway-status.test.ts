@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { type ClusterStatus, connect, type Store } from '../../../src/main/index.ts'
+import { gatewayTimes } from '../../../src/model/gateways/gateways.ts'
 import { TestCluster } from '../../support/cluster.ts'
 import { stopUp } from '../../support/local-cluster.ts'
 import { type Running, spawnCli, until } from '../../support/processes.ts'
@@ -39,6 +40,9 @@ describe('gateways in the status', function () {
   it('shows a killed gateway as down, with an incident, until it is forgotten', async () => {
     const gateway = await start('killed')
     expect(await stateOf('killed')).to.equal('up')
+    // A slow first heartbeat comes with a ping. Until the next one, the leader takes a closed connection for a retry.
+    const laterMs = Date.now() + 1.5 * gatewayTimes.heartbeatMs
+    await until('its next heartbeat is past', () => Date.now() > laterMs)
     gateway.child.kill('SIGKILL')
     const { id, cause } = await until('T3', async () => (await incidentsOf('killed')).find((one) => one.verifiedMs))
     expect(cause).to.equal('its connection closed without a clean stop')

@@ -40,6 +40,12 @@ const learnedMax = 16
  * hung process is slow to fail. A node that only paused is tried again afterwards.
  */
 const silentMs = 500
+/**
+ * An abandoned read loses its work, so a node that was too slow for one attempt gets a longer one. It may hang instead,
+ * so that attempt takes only a share of the time that is left.
+ */
+const busyAttemptMs = 12_000
+const busyShare = 0.75
 
 export interface MetaTimes {
   /** How long one call is retried. */
@@ -191,8 +197,7 @@ export class MetaClient implements MetaCaller {
       }
       const link = this.#current()
       const waitedMs = attempt === 1 ? 0 : clock.monotonicMs() - startMs
-      // An abandoned read loses its work, so short attempts might never succeed on a busy leader.
-      const leastMs = link.address === busyAddress ? leftMs : 0
+      const leastMs = link.address === busyAddress ? Math.min(busyAttemptMs, busyShare * leftMs) : 0
       const answer = await this.#attempt(link, kind, request, options, { waitedMs, leastMs, onProgress })
       const foreign = this.#pin.refusal()
       if (foreign !== undefined) throw asUnknown(foreign)

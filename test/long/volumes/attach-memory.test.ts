@@ -23,8 +23,9 @@ const pieces = (3 * cacheMiB) / pieceMiB
 const readText = 'sub text { open my $file, "<", $_[0] or return ""; local $/; <$file> }'
 
 /**
- * Reports when, for 60 s, the device has answered no request and the server's disk has not got another 4 MiB. A flush waits
- * for all spooled writes, which can take minutes under emulation. It locks its pages with mlockall, and allocates little.
+ * Reports when the device has answered no request for 60 s, unless programs have computed for half of that time. Under
+ * emulation, storing the spool can take minutes. A deadlock leaves the guest idle, and thrashing keeps it in the kernel.
+ * The watchdog locks its pages with mlockall, and allocates little.
  */
 const watchdog = String.raw`${readText}
 $| = 1;
@@ -32,9 +33,9 @@ syscall 151, 3;
 until ($quiet == 60) {
   sleep 1;
   @stat = split " ", text "/sys/block/$ARGV[0]/stat";
-  $sectors = (split " ", text "/sys/block/vda/stat")[6];
-  next if "@stat[0, 4]" eq $last && $sectors - $stored < 8192 && ++$quiet;
-  ($quiet, $last, $stored) = (0, "@stat[0, 4]", $sectors);
+  $userTicks = (split " ", text "/proc/stat")[1];
+  next if "@stat[0, 4]" eq $last && $userTicks - $lastTicks < 3000 && ++$quiet;
+  ($quiet, $last, $lastTicks) = (0, "@stat[0, 4]", $userTicks);
 }
 print text("/proc/meminfo"), text("/proc/pressure/memory");
 opendir $all, "/proc";

@@ -143,8 +143,11 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** `holdfast up` has the ports above those of `freePort`, in three pairs of thousands. */
-const upPorts = { first: 26_000, pairs: 3, starts: [0, 15, 30] }
+/**
+ * `holdfast up` has two pairs of thousands above Linux's ephemeral ports. Drills choose from 10,000 to 31,000, and their ports
+ * look free while they have killed their servers.
+ */
+const upPorts = { first: 61_000, pairs: 2, starts: [0, 15, 30] }
 let ups = Math.floor(Math.random() * upPorts.pairs * upPorts.starts.length)
 
 /**

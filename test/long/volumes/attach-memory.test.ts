@@ -25,6 +25,7 @@ const readText = 'sub text { open my $file, "<", $_[0] or return ""; local $/; <
 /**
  * Reports when the device has answered no request for 60 s, unless programs have computed for half of that time. Under
  * emulation, storing the spool can take minutes. A deadlock leaves the guest idle, and thrashing keeps it in the kernel.
+ * The job itself keeps the kernel busy while it fills the ballast, so a change of the ballast counts as progress.
  * The watchdog locks its pages with mlockall, and allocates little.
  */
 const watchdog = String.raw`${readText}
@@ -34,8 +35,10 @@ until ($quiet == 60) {
   sleep 1;
   @stat = split " ", text "/sys/block/$ARGV[0]/stat";
   $userTicks = (split " ", text "/proc/stat")[1];
-  next if "@stat[0, 4]" eq $last && $userTicks - $lastTicks < 3000 && ++$quiet;
-  ($quiet, $last, $lastTicks) = (0, "@stat[0, 4]", $userTicks);
+  ($ballastKiB) = text("/proc/meminfo") =~ /^Shmem: +(\d+)/m;
+  $progress = "@stat[0, 4] " . ($ballastKiB >> 16);
+  next if $progress eq $last && $userTicks - $lastTicks < 3000 && ++$quiet;
+  ($quiet, $last, $lastTicks) = (0, $progress, $userTicks);
 }
 print text("/proc/meminfo"), text("/proc/pressure/memory");
 opendir $all, "/proc";

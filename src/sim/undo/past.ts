@@ -10,6 +10,7 @@ import { type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import type { RewindPoint } from '../../sdk/rewind/types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { judgeResult } from '../claims/result.ts'
+import { versionsIn } from '../migration/oracle.ts'
 
 /** Only keys with this prefix may have a lifecycle rule. */
 export const expiringPrefix = 'tmp/'
@@ -123,7 +124,9 @@ export class Past {
   /** Resolves to false if that proved nothing. */
   async read(store: Store, moment: Moment): Promise<boolean> {
     const { bucket } = this
-    const before = await listingOf(store, bucket)
+    const versions = async (): Promise<string> =>
+      JSON.stringify((await versionsIn(store, bucket)).map(({ key, versionId }) => [key, versionId]))
+    const before = await versions()
     const problem = await this.#problemOf(store, moment, async () => {
       const found: Listing = new Map()
       const point = await store.rewind.begin(bucket, { at: moment.atMs, readOnly: true })
@@ -135,8 +138,8 @@ export class Past {
       }
       return difference(found, moment.listing)
     })
-    // A version that expires after the listing gets another id.
-    if (problem && difference(await listingOf(store, bucket), before) !== undefined) return false
+    // A version that expires after the listing gets another id. It may be a noncurrent one.
+    if (problem && (await versions()) !== before) return false
     return this.#judge('a read', moment, problem)
   }
 

@@ -89,7 +89,10 @@ export class UndoScenario extends SimRun {
       await this.#stage.sleep(this.random.between(0, 2 * meanMs))
       if (!this.#hasFaults) return
       await step().catch((error: unknown) => {
-        if (!isStoreError(error) || !outageCodes.includes(error.code)) throw error
+        if (!isStoreError(error)) throw error
+        // A leap can end a writer lease. The SDK starts over, unless its commit may have been applied.
+        const isLeaseLost = error.code === 'FENCED' && error.outcome === 'unknown'
+        if (!isLeaseLost && !outageCodes.includes(error.code)) throw error
       })
     }
   }

@@ -193,10 +193,12 @@ for (const scheme of ['4+2', undefined]) {
         writeFileSync(machine.path('token'), await x.ok('token create'))
         await one.start([...(await withDisks(one)), ...x.joinFlags(machine.path('token'))])
       }
-      if (scheme !== undefined) {
-        await untilStatus(x, 'it names the hold', says('fits only with erasure coding'))
-        await x.ok('deletes resume --yes')
-      }
+      // The refill writes stripes itself, so it needs no deletes.
+      await untilStatus(
+        x,
+        'it can finish',
+        (status) => says('deletes are held')(status) && !says('cannot finish')(status),
+      )
       await succeeds(site.cli(x, 'resume --name source'))
       await untilStatus(x, 'the refill has ended', ({ chunks }) => !chunks.restoring && chunks.full === chunks.total)
       await expectIntact(x)

@@ -80,7 +80,7 @@ function remoteOf(name: string, { endpoints, accessKeyId, secretAccessKey }: S3A
 
 async function countObjects(gateway: S3Access, bucket: string): Promise<number> {
   let count = 0
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const query = `list-type=2&start-after=${encodeURIComponent(after)}`
     const keys = elements(await new Client(gateway).call('GET', `/${bucket}?${query}`), 'Key')
     if (keys.length === 0) return count

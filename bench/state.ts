@@ -74,7 +74,7 @@ function putOf(lease: number, id: number): Command {
 
 async function put(machine: MetaMachine, count: number, rate: number): Promise<void> {
   const startMs = nowMs()
-  for (let done = 0; done < count; ) {
+  for (let done = 0; done < count;) {
     const lease = (await apply(machine, [{ kind: 'grantLease', nowMs: Date.now(), ttlMs: 600_000 }]))[0]?.reply
     if (lease?.ok !== true || lease.kind !== 'lease') throw new Error('no lease was granted')
     for (let used = 0; used + groupPuts <= lease.count && done < count; used += groupPuts, done += groupPuts) {

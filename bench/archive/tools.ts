@@ -55,7 +55,7 @@ export class Site {
       return files.reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0)
     }
     let bytes = 0
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const query = `list-type=2&prefix=${this.#prefix}%2F&start-after=${encodeURIComponent(after)}`
       const page = await new Client(this.#store).call('GET', `${bucketPath}?${query}`)
       for (const size of elements(page, 'Size')) bytes += Number(size)
@@ -137,7 +137,7 @@ export class Server {
 
   /** Waits for the end of compactions, pruning and the first rehearsal. */
   async untilIdle(): Promise<void> {
-    for (let used = Infinity; used > 0.2; ) {
+    for (let used = Infinity; used > 0.2;) {
       const pids = familyOf(this.machine.pid)
       const before = cpuOf(pids)
       await pause(1000)

@@ -52,7 +52,7 @@ function serve(socket: TLSSocket, payload: Buffer): void {
   let left = 0
   socket.on('error', () => socket.destroy())
   socket.on('data', (piece: Buffer) => {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       if (left > 0) {
         const taken = Math.min(left, piece.length - at)
         at += taken

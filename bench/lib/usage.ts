@@ -119,7 +119,7 @@ export function allocatedBytes(path: string): number {
 /** The allocated blocks below `directory` in MiB, once they have stopped changing by a MiB or more. */
 export async function diskTaken(directory: string): Promise<number> {
   const endMs = nowMs() + steadyWaitMaxMs
-  for (let last = allocatedBytes(directory); ; ) {
+  for (let last = allocatedBytes(directory); ;) {
     await pause(steadyMs)
     const now = allocatedBytes(directory)
     if (Math.abs(now - last) < 1 << 20 || nowMs() > endMs) return now / (1 << 20)

@@ -204,7 +204,7 @@ export async function cutLog(directory: string, index: number, atTerm?: number):
 /** Resolves when the store in `directory` has finished compacting, so that the fill does not slow the measurements. */
 export async function settled(directory: string): Promise<void> {
   let last = ''
-  for (let unchanged = 0; unchanged < settledLooks; ) {
+  for (let unchanged = 0; unchanged < settledLooks;) {
     await pause(settledMs)
     const now = readdirSync(directory).join()
     unchanged = now === last ? unchanged + 1 : 0

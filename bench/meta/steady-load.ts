@@ -149,7 +149,7 @@ export class SteadyLoad {
 
   /** Resolves after this many more seconds are reported. */
   async wait(seconds: number): Promise<void> {
-    for (const end = this.at + seconds; this.at < end; ) await pause(50)
+    for (const end = this.at + seconds; this.at < end;) await pause(50)
   }
 
   async stop(): Promise<void> {

@@ -67,7 +67,7 @@ function startCpuCount(byRole: Record<string, number[]>): (operations: number) =
 async function idle(subject: Subject): Promise<Figures> {
   const roles = await pidsByRole(subject)
   const figures: Figures = {}
-  for (const startMs = nowMs(); secondsSince(startMs) < subject.limitSeconds; ) {
+  for (const startMs = nowMs(); secondsSince(startMs) < subject.limitSeconds;) {
     const waited = secondsSince(startMs)
     if ((await idleOf(roles.leader, settledSeconds)).cpuPercent >= settledPercent) continue
     figures['seconds until the leader settles'] = waited
@@ -88,7 +88,7 @@ async function list({ cluster, seconds }: Subject): Promise<Figures> {
     client.call('GET', `${bucketPath}?${queryOf({ 'list-type': '2', ...query })}`)
   const startMs = nowMs()
   let keys = 0
-  for (let token: string | undefined; secondsSince(startMs) < seconds; ) {
+  for (let token: string | undefined; secondsSince(startMs) < seconds;) {
     const xml = await page(token === undefined ? {} : { 'continuation-token': token })
     keys += elements(xml, 'Key').length
     token = elements(xml, 'NextContinuationToken')[0]

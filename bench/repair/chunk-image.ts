@@ -82,7 +82,7 @@ export class ChunkImage {
   *#chunksOf(disk: DiskNumber, from: ChunkId): Generator<ChunkId> {
     let low = this.#starts[disk] ?? 0
     const end = this.#starts[disk + 1] ?? 0
-    for (let high = end; low < high; ) {
+    for (let high = end; low < high;) {
       const middle = (low + high) >> 1
       if (firstChunk + (this.#byDisk[middle] as number) < from) low = middle + 1
       else high = middle

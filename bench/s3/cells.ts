@@ -135,10 +135,10 @@ export class CellRunner {
       if (keys.length === listedKeys && keys.every((key, number) => key === keyOf(name, number))) return tookMs
       throw new Error(`the listing is wrong: it has ${keys.length} keys, and ${listedKeys} were stored`)
     }
-    for (const endMs = nowMs() + cellWarmSeconds * 1000; nowMs() < endMs; ) await listMs()
+    for (const endMs = nowMs() + cellWarmSeconds * 1000; nowMs() < endMs;) await listMs()
     const [before, clientBefore] = [this.#cpu(), process.cpuUsage()]
     const times: number[] = []
-    for (const endMs = nowMs() + seconds * 1000; times.length < listingsMin || nowMs() < endMs; ) {
+    for (const endMs = nowMs() + seconds * 1000; times.length < listingsMin || nowMs() < endMs;) {
       times.push(await listMs())
     }
     const { user, system } = process.cpuUsage(clientBefore)

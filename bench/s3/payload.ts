@@ -31,7 +31,7 @@ export function partOf(payload: Payload, offset: number, bytes: number): Payload
 
 /** The content, without a copy. */
 export function* piecesOf({ start, bytes }: Payload): Generator<Buffer> {
-  for (let done = 0; done < bytes; ) {
+  for (let done = 0; done < bytes;) {
     const from = (start + done) % ringBytes
     const piece = ring.subarray(from, from + bytes - done)
     done += piece.length

@@ -92,7 +92,7 @@ export async function measureStart(directory: string, extents: number) {
   let engine = await open()
   let last = 0
   const add = async (count: number): Promise<void> => {
-    for (const end = disk.drive.files.size + count; disk.drive.files.size < end; )
+    for (const end = disk.drive.files.size + count; disk.drive.files.size < end;)
       await put(engine, ++last, randomBytes(16 * 1024))
   }
   await add(extents)

@@ -20,7 +20,7 @@ export function readBounded(path: string, bytesMax: number = smallFileBytesMax):
   const deadlineMs = performance.now() + pipeTimeoutMs
   const buffer = Buffer.allocUnsafe(bytesMax + 1)
   try {
-    for (let length = 0; length < buffer.length; ) {
+    for (let length = 0; length < buffer.length;) {
       if (performance.now() > deadlineMs) throw new UnsuitableFile(`it did not end within ${pipeTimeoutMs / 1000} s`)
       try {
         const count = readSync(file, buffer, length, buffer.length - length, null)

@@ -172,7 +172,7 @@ class Drill {
   /** Aborts the drill, which undoes its faults, if an unrelated node of a live cluster fails. */
   async #abortOnOtherFailure(done: AbortSignal): Promise<void> {
     const { clock, store } = this.#world
-    for (let seen = 0; ; ) {
+    for (let seen = 0; ;) {
       await sleep(clock, 2 * pollMs, done)
       // Without a leader there is no status. A later poll reaches the new leader.
       const status = await store.admin.status({ signal: done }).catch(() => undefined)

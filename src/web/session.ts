@@ -37,15 +37,7 @@ export function useSessionView(): readonly [SessionView | undefined, () => void]
 }
 
 export type Right =
-  | 'Monitor'
-  | 'Operate'
-  | 'Quotas'
-  | 'Membership'
-  | 'ManageJobs'
-  | 'ReadAccess'
-  | 'ManageAccess'
-  | 'Undo'
-  | 'Backup'
+  'Monitor' | 'Operate' | 'Quotas' | 'Membership' | 'ManageJobs' | 'ReadAccess' | 'ManageAccess' | 'Undo' | 'Backup'
 
 export interface Rights {
   readonly may: (right: Right) => boolean

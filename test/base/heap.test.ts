@@ -1,7 +1,7 @@
 /** IndexedHeap against a sorted array that is searched in full. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { IndexedHeap } from '../../src/base/heap.ts'
 
 const operations = fc.array(
@@ -13,8 +13,8 @@ const operations = fc.array(
 )
 
 describe('IndexedHeap', () => {
-  it('returns entries ordered by value, then by age, under any changes', () => {
-    fc.assert(
+  it('returns entries ordered by value, then by age, under any changes', async () => {
+    await fc.assert(
       fc.property(operations, (steps) => {
         const heap = new IndexedHeap<number, number>((a, b) => a - b)
         let model: { key: number; value: number; age: number }[] = []

@@ -1,7 +1,7 @@
 /** Sizes, durations, booleans and addresses as people write them. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { parseBoolean, parseBytes, parseDuration } from '../../src/config/units.ts'
 import { withDefaultPort } from '../../src/model/address.ts'
 
@@ -33,10 +33,10 @@ describe('units', () => {
     }
   })
 
-  it('reads every whole number of a basic unit exactly', () => {
+  it('reads every whole number of a basic unit exactly', async () => {
     const sizes = { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 }
     const durations = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(8000), (count) => {
         for (const [unit, scale] of Object.entries(sizes)) expect(parseBytes(count + unit)).to.equal(count * scale)
         for (const [unit, ms] of Object.entries(durations)) expect(parseDuration(count + unit)).to.equal(count * ms)

@@ -1,7 +1,7 @@
 /** The names in an archive, whatever the keys are. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { entryNames } from '../../src/console/objects/entry-names.ts'
 
 describe('console: the names in an archive', () => {
@@ -25,10 +25,10 @@ describe('console: the names in an archive', () => {
     expect(names).to.deep.equal(['A', 'a (1)', 'B (2)', 'b/c', 'caf\u00e9', 'cafe\u0301 (3)'])
   })
 
-  it('gives distinct relative names that stay inside the directory', () => {
+  it('gives distinct relative names that stay inside the directory', async () => {
     const unit = fc.constantFrom('/', '.', '..', '\\', '_', 'c', 'C', ':', ' ', ' (1)', '\n')
     const object = fc.record({ path: fc.string({ unit, maxLength: 5 }), size: fc.nat(1) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(object, { selector: ({ path }) => path, maxLength: 30 }), (objects) => {
         const names = entryNames(objects)
         expect(new Set(names.map((name) => name.toLowerCase())).size).to.equal(objects.length)

@@ -1,7 +1,7 @@
 /** What an export makes of missing disks, damaged copies and stripes (docs/RULES.md, export rules 2 and 3). */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeCheckpoint } from '../../src/core/chunk/index-record.ts'
 import { indexKeys } from '../../src/core/chunk/keyspace.ts'
 import { memberIds } from '../../src/core/meta/stripes/schema.ts'
@@ -85,7 +85,7 @@ describe('export: replicas', () => {
   it('returns a chunk exactly if each of its blocks is intact in some copy', async () => {
     const id = ids.get('large')!
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.subarray([0, 1]), { minLength: 1, maxLength: 3 }), async (badBlocks) => {
+      fc.property(fc.array(fc.subarray([0, 1]), { minLength: 1, maxLength: 3 }), async (badBlocks) => {
         const some = remains.with((_, at) => at < badBlocks.length)
         for (const [at, blocks] of badBlocks.entries())
           for (const block of blocks) rot(some.disks[at]!, id, block * blockBytes + at)
@@ -126,7 +126,7 @@ describe('export: stripes', () => {
     const faults = fc.array(fc.tuple(fc.nat(5), fc.constantFrom<'absent' | 0 | 1>('absent', 0, 1)), { maxLength: 6 })
     const outcomes = new Set<boolean>()
     await fc.assert(
-      fc.asyncProperty(faults, async (drawn) => {
+      fc.property(faults, async (drawn) => {
         const all = remains.with()
         const disks = members.map((id) => all.holders(id)[0]!)
         const isBad = (member: number, block: number): boolean =>

@@ -198,7 +198,7 @@ export function* faultOrder(kinds: readonly FaultKind[], random: Prng): Generato
   yield* [...openingFaults, ...warmingFaults].filter((kind) => kinds.includes(kind))
   const repeated = kinds.filter((kind) => !openingFaults.includes(kind))
   while (repeated.length > 0) {
-    for (const left = [...repeated]; left.length > 0; ) yield* left.splice(random.below(left.length), 1)
+    for (const left = [...repeated]; left.length > 0;) yield* left.splice(random.below(left.length), 1)
   }
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
+import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 import { startCollection } from '../../src/drivers/system/collector.ts'
@@ -39,7 +39,7 @@ function pooledBytes(): number {
 }
 
 const observer = new PerformanceObserver((list) => {
-  const kinds = list.getEntries().map((entry) => (entry.toJSON() as { detail: NodeGCPerformanceDetail }).detail.kind)
+  const kinds = list.getEntries().map((entry) => (entry.toJSON() as { detail: { kind: number } }).detail.kind)
   if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return
   observer.disconnect()
   const heap = getHeapStatistics()

@@ -34,7 +34,7 @@ function checkout(): string {
 /** Plain files of a tar archive as npm packs them: ustar headers, names of at most 255 bytes. */
 function* filesOf(tar: Buffer): Generator<{ readonly name: string; readonly bytes: Buffer }> {
   const text = (from: number, length: number): string => tar.toString('utf8', from, from + length).replace(/\0.*$/s, '')
-  for (let at = 0; at + 512 <= tar.length && tar[at] !== 0; ) {
+  for (let at = 0; at + 512 <= tar.length && tar[at] !== 0;) {
     const size = Number.parseInt(text(at + 124, 12), 8)
     const type = text(at + 156, 1)
     const prefix = text(at + 345, 155)

@@ -13,7 +13,7 @@ import type { TestSite, TwoSites } from './two-sites.ts'
 /** One line for each version and delete marker, in the order of the listing. */
 export async function contentsOf({ store }: TestSite, bucket: string): Promise<string[]> {
   const lines: string[] = []
-  for (let next: { after?: string; id?: string | undefined } | undefined = {}; next !== undefined; ) {
+  for (let next: { after?: string; id?: string | undefined } | undefined = {}; next !== undefined;) {
     const page = await store.listVersions(bucket, { after: next.after, afterVersionId: next.id })
     const described = page.entries.map(async ({ key, versionId, isDeleteMarker, s3Etag, modifiedMs }) => {
       if (isDeleteMarker) return `${key} ${versionId} marker ${modifiedMs}`

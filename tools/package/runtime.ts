@@ -32,7 +32,7 @@ export function relocated(library: Buffer): Buffer {
   if (prefix === undefined) return library
   if (prefix.length < '/etc'.length) throw new Error(`install Node.js into a longer path than ${prefix}`)
   const result = Buffer.from(library)
-  for (let start = result.indexOf(prefix); start >= 0; ) {
+  for (let start = result.indexOf(prefix); start >= 0;) {
     // Each string keeps its offset, and is padded with zeros.
     const end = result.indexOf(0, start)
     const text = result.toString('utf8', start, end).replaceAll(prefix, '/etc')

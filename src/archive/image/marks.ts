@@ -41,7 +41,7 @@ function* sortedBlocks(marks: Uint32Array): Generator<Uint32Array> {
   const order: number[] = []
   for (let at = 0; at < marks.length; at += markWords) order.push(at)
   order.sort((a, b) => compareIds(marks, a, marks, b))
-  for (let next = 0; next < order.length; ) {
+  for (let next = 0; next < order.length;) {
     const block = new Uint32Array(Math.min(blockWords, (order.length - next) * markWords))
     for (let to = 0; to < block.length; to += markWords) copyMark(marks, order[next++] as number, block, to)
     yield block

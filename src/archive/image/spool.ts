@@ -115,7 +115,7 @@ export class Spool implements Batches<KvEntry> {
 
 function* batchesOf(block: Uint8Array): Generator<KvEntry[]> {
   const { buffer, byteOffset } = block
-  for (let at = 0; at < block.length; ) {
+  for (let at = 0; at < block.length;) {
     const batch: KvEntry[] = []
     while (at < block.length && batch.length < batchRecords) {
       const key = new Uint8Array(buffer, byteOffset + at + headBytes, getU32(block, at))

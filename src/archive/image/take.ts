@@ -93,7 +93,7 @@ function endOfKind(piece: Uint8Array, start: number): number {
 }
 
 async function spoolPiece(files: SpoolFiles, state: SpooledState, piece: Uint8Array): Promise<void> {
-  for (let at = 0; at < piece.length; ) {
+  for (let at = 0; at < piece.length;) {
     const end = endOfKind(piece, at)
     const records = piece.subarray(at, end)
     at = end

@@ -88,7 +88,7 @@ export class Scheduler {
 
   async #followRequests(signal: AbortSignal): Promise<void> {
     const { store, job } = this.#run
-    for (let after = 0; !signal.aborted; ) {
+    for (let after = 0; !signal.aborted;) {
       const { jobs, revision } = await store.admin.jobs.list({ after, waitMs: lookMs, signal })
       const latest = jobs.find(({ number }) => number === job.number)
       // A request that follows new settings is for the next run, which has them.
@@ -103,7 +103,7 @@ export class Scheduler {
   /** The tasks of a queue take turns, so one that is always due starves no other. */
   async #serve(queue: readonly ArchiveTask[], signal: AbortSignal): Promise<void> {
     const { clock } = this.#run.env
-    for (let turns = queue; !signal.aborted; ) {
+    for (let turns = queue; !signal.aborted;) {
       if (queue.includes('point'))
         this.#keys.now = (await this.#run.store.admin.masterKey.status({ signal })).check ?? undefined
       const nowMs = await this.#nowMs(signal)

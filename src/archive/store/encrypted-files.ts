@@ -68,7 +68,7 @@ export class EncryptedFiles {
     let filled = 0
     let left = file.bytes
     for (const piece of plain) {
-      for (let at = 0; at < piece.length; ) {
+      for (let at = 0; at < piece.length;) {
         const wanted = Math.min(plainBlockBytes, left)
         const part = piece.subarray(at, at + wanted - filled)
         if (part.length < wanted) gathered.set(part, filled)

@@ -26,8 +26,7 @@ export function operatorOf({ store, limits }: Run): Operator {
 
 /** A bucket is the near end of a rule that this cluster stores, or the far end of another cluster's rule. */
 export type Found =
-  | { readonly job: Job; readonly pairing: Pairing | undefined }
-  | { readonly job?: undefined; readonly pairing: Pairing }
+  { readonly job: Job; readonly pairing: Pairing | undefined } | { readonly job?: undefined; readonly pairing: Pairing }
 
 export async function findRule(run: Run, bucket: string): Promise<Found> {
   checkBucketName(bucket)

@@ -19,7 +19,7 @@ export interface EraseFlags {
 const abortsAtOnce = 16
 
 async function* openUploads(run: Run, { bucket, prefix, exact }: Selection): AsyncGenerator<UploadEntry, void, void> {
-  for (let from = {}; ; ) {
+  for (let from = {}; ;) {
     const { entries, next } = await run.store.uploads.list(bucket, { ...run.limits, prefix, ...from })
     yield* entries.filter(({ key }) => !exact || key === prefix)
     if (next === undefined || (exact && next.after !== prefix)) return

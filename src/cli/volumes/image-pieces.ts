@@ -27,7 +27,7 @@ function isDamage(error: unknown): error is StoreError {
 
 /** With `onGap`, a range whose index is lost counts as data, so that its reads find what is left. */
 async function* extentsOf(volume: Volume, limits: CallLimits, onGap: OnGap): AsyncGenerator<VolumeExtent> {
-  for (let [mapped, windowBytes] = [0, volume.size]; mapped < volume.size; ) {
+  for (let [mapped, windowBytes] = [0, volume.size]; mapped < volume.size;) {
     const length = Math.min(windowBytes, volume.size - mapped)
     let extents: VolumeExtent[]
     try {

@@ -25,7 +25,7 @@ export async function* folderPages(
   limits: CallLimits,
 ): AsyncGenerator<readonly PageEntry[], void, void> {
   for (const prefix of folder) {
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const page = await store.listPage(bucket, { ...limits, prefix, after })
       yield page.entries
       after = page.next?.after

@@ -90,7 +90,7 @@ export function matches(pattern: Pattern, text: string, context: Context): boole
   // After a mismatch only the latest `*` takes more text. Earlier ones never need to, which bounds the work.
   let afterStar = -1
   let starEnd = 0
-  for (let next = 0, at = 0; next < parts.length || at < text.length; ) {
+  for (let next = 0, at = 0; next < parts.length || at < text.length;) {
     const part = parts[next++]
     if (part === anyText) {
       if (next === parts.length) return true

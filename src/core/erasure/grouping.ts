@@ -47,7 +47,7 @@ export function groupChunks<Chunk extends Groupable>(chunks: readonly Chunk[], {
     saved[at] = best
   }
   const grouping: Grouping<Chunk> = { stripes: [], rest: [] }
-  for (let at = 0; at < sorted.length; ) {
+  for (let at = 0; at < sorted.length;) {
     const width = widths[at] as number
     if (width === 0) grouping.rest.push(sorted[at] as Chunk)
     else grouping.stripes.push(sorted.slice(at, at + width))

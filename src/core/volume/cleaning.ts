@@ -112,7 +112,7 @@ export function planRewrite({ extents }: LiveExtents, layerBytes: number): Merge
   }
   for (let index = 0; index < extents.count; index++) {
     if (extents.positionAt(index) === zeros) continue
-    for (let from = extents.startAt(index); from < extents.endAt(index); ) {
+    for (let from = extents.startAt(index); from < extents.endAt(index);) {
       if (leftBytes === 0) finish()
       const length = Math.min(leftBytes, extents.endAt(index) - from)
       pieces.push({ index, from, length })

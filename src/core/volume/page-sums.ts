@@ -41,7 +41,7 @@ export class IndexEncoder {
 
   add(bytes: Uint8Array): void {
     const pageBytes = this.#page.length
-    for (let from = 0; pageBytes > 0 && from < bytes.length; ) {
+    for (let from = 0; pageBytes > 0 && from < bytes.length;) {
       const part = bytes.subarray(from, from + pageBytes - this.#gathered)
       from += part.length
       if (part.length === pageBytes) this.#addPage(part)

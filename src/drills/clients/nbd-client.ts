@@ -85,7 +85,7 @@ export class NbdClient implements BlockDevice {
 
   async #take(length: number): Promise<Buffer> {
     const parts = [this.#received]
-    for (let have = this.#received.length; have < length; ) {
+    for (let have = this.#received.length; have < length;) {
       const { value } = await this.#chunks.next().catch((error: unknown) => {
         throw failure(`the connection failed: ${error instanceof Error ? error.message : String(error)}`)
       })

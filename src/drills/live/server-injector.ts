@@ -42,7 +42,7 @@ export class ServerInjector implements FaultInjector {
 
   async #inject(fault: LiveFault, targets: Targets): Promise<void> {
     const { clock, session, signal } = this.#parts
-    for (const endMs = clock.monotonicMs() + patienceMs; ; ) {
+    for (const endMs = clock.monotonicMs() + patienceMs; ;) {
       try {
         this.injectedMs = await session.inject(fault, targets, { signal })
         return

@@ -111,7 +111,7 @@ class RingHash implements BackgroundHash {
   }
 
   async update(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.#replies.length === ordersPerRing) this.#checked(await this.#replies.shift())
       const piece = bytes.subarray(at, at + orderBytes - this.#filled)
       const offset = this.#offset + this.#filled

@@ -240,7 +240,7 @@ export function watchPieces(stream: ServerHttp2Stream, holds: (bytes: number) =>
   let held = 0
   stream.on('data', (frame: Buffer) => {
     let messages = 0
-    for (let at = 0; at < frame.length; ) {
+    for (let at = 0; at < frame.length;) {
       if (headFilled < headBytes) {
         if (headFilled > 0) left = left * 256 + (frame[at] as number)
         headFilled++

@@ -202,7 +202,8 @@ function interceptStreams(
   if (listeners.length !== 1) throw new Error('grpc-js no longer takes its streams by one listener of "stream"')
   http2Server.removeAllListeners('stream')
   let streams = 0
-  http2Server.on('stream', (stream, headers, flags) => {
+  http2Server.on('stream', (opened, headers, ...rest) => {
+    const stream = opened as ServerHttp2Stream
     // The caller may have reset the stream before this event, and responding to it would throw.
     if (stream.closed || stream.destroyed) {
       stream.on('error', () => undefined)
@@ -229,7 +230,7 @@ function interceptStreams(
       return
     }
     explainRefusals(stream)
-    for (const listener of listeners) listener.call(http2Server, stream, headers, flags)
+    for (const listener of listeners) listener.call(http2Server, stream, headers, ...rest)
     // Must follow grpc-js, because the first 'data' listener starts the flow.
     watchPieces(stream, holds)
   })
@@ -278,7 +279,7 @@ export function attachWindows(
       }
       const path = String(headers[':path'])
       const wantedBytes = bulkPaths.has(path) ? bulkBytes : path === messagesPath ? messagesBytes : 0
-      windows.opened(stream, wantedBytes)
+      windows.opened(stream as ServerHttp2Stream, wantedBytes)
     })
   }
   return {

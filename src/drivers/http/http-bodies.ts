@@ -241,7 +241,7 @@ export async function sendBody(
   for await (const piece of pieces) {
     sent += piece.length
     if (length !== undefined && sent > length) break
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const part = piece.subarray(at, at + partBytes)
       const startMs = performance.now()
       await writePart(response, part, signal, stallMs)

@@ -143,7 +143,7 @@ function unpack(bytes: Uint8Array): Uint8Array {
       if (short >= 60) from += short - 59
       if (from + length > bytes.length || to + length > out.length) throw new Damage('a block does not unpack')
       // Most literals are too short to pay for a view.
-      for (const end = to + length; to < end; ) out[to++] = bytes[from++] as number
+      for (const end = to + length; to < end;) out[to++] = bytes[from++] as number
       continue
     }
     const length = kind === 1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1
@@ -178,7 +178,7 @@ export function handlesOf(block: Uint8Array): Handle[] {
   const entriesEnd = block.length - 4 * (restarts + 1)
   if (entriesEnd < 0) throw new Damage('a block is too short')
   const handles: Handle[] = []
-  for (let at = 0; at < entriesEnd; ) {
+  for (let at = 0; at < entriesEnd;) {
     const shared = varint(block, at)
     const rest = varint(block, shared.end)
     const length = varint(block, rest.end)
@@ -250,7 +250,7 @@ interface Piece {
 /** The fragments of a file in LevelDB's log format. After damage it continues at the next block, as LevelDB does. */
 export function* piecesOf(bytes: Uint8Array): Generator<Piece | Damage> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const left = logBlockBytes - (at % logBlockBytes)
     if (left < recordHeaderBytes) {
       at += left

@@ -56,7 +56,7 @@ function rebuild(old: Socket, onread: Onread): Socket | undefined {
   const handle = internals._handle
   if (handle === undefined || handle === null) return undefined
   internals._handle = null
-  const socket = new Socket({ handle, onread } as SocketConstructorOpts)
+  const socket = new Socket({ handle, onread } as unknown as SocketConstructorOpts)
   // A server's connection count tracks the original socket.
   socket.once('close', () => old.destroy())
   old.once('close', () => socket.destroy())

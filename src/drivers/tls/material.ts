@@ -106,7 +106,7 @@ function issuersOf(cert: Pem, ca: Pem, nowMs: number): X509Certificate[] {
   // A CA that was renewed with the same key may be listed twice.
   const candidates = [...trusted, ...intermediates].sort((a, b) => Number(isValid(b)) - Number(isValid(a)))
   const issuers: X509Certificate[] = []
-  for (let last = leaf; issuers.length < chainLengthMax; ) {
+  for (let last = leaf; issuers.length < chainLengthMax;) {
     const issuer = candidates.find((one) => one.ca && isSignedBy(last, one))
     if (issuer === undefined || issuers.includes(issuer)) break
     issuers.push(issuer)

@@ -58,7 +58,7 @@ export class Rehearser {
     const { store, machine, site } = this.#options
     const signal = this.#signal
     let hasVersion = false
-    for (let waitMs: number = rescueLimits.pollMs; await this.#rest(waitMs); ) {
+    for (let waitMs: number = rescueLimits.pollMs; await this.#rest(waitMs);) {
       waitMs = rescueLimits.pollMs
       try {
         if (!hasVersion) {
@@ -88,7 +88,7 @@ export class Rehearser {
     const signal = this.#signal
     let report: RescueReport | undefined
     const ended = this.#rehearse().then((result) => void (report = result))
-    for (let isRecorded = false; !isRecorded; ) {
+    for (let isRecorded = false; !isRecorded;) {
       const rest = this.#rest(rescueLimits.pollMs)
       await (report === undefined ? Promise.race([ended, rest]) : rest)
       throwIfAborted(signal)

@@ -98,7 +98,7 @@ function isAlive(pid: number): boolean {
 }
 
 async function untilPid(dir: string, id: string, isThere: boolean): Promise<void> {
-  for (const endMs = performance.now() + goneMs; ; ) {
+  for (const endMs = performance.now() + goneMs; ;) {
     const pid = pidOf(readNow(dir), id)
     if ((pid !== 0 && isAlive(pid)) === isThere) return
     if (performance.now() > endMs) {

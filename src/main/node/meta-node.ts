@@ -19,8 +19,7 @@ import { listenNode, stopNode } from './listen.ts'
 import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
 
 type End =
-  | { readonly why: 'signal'; readonly signal: string }
-  | { readonly why: 'failure'; readonly reason: StoreError }
+  { readonly why: 'signal'; readonly signal: string } | { readonly why: 'failure'; readonly reason: StoreError }
 
 const smallRaftLimits = { compactEntries: 500, compactBytes: 2 ** 20, trailingEntries: 100, retainBytes: 2 ** 20 }
 

@@ -118,7 +118,7 @@ async function applySection(
       .slice(0, 32)
   const once = { digest: digestOf(digest), previous: previous && digestOf(previous), onlyAdds: previous === digest }
   const backoff = new Backoff(lateBackoff)
-  for (let said = ''; !signal.aborted; ) {
+  for (let said = ''; !signal.aborted;) {
     try {
       const { changes, warnings, skipped } = await applyAndClose(await open(), part, { signal, once })
       for (const warning of warnings) say(`warning: ${showName(warning)}`)

@@ -94,7 +94,7 @@ export async function followJobs(
     })
   // The archiver uses the member's certificate, so it must not outlast the member until the next poll ends.
   archiver.watch?.(() => void updateArchiver())
-  for (let after: number | undefined; !signal.aborted; ) {
+  for (let after: number | undefined; !signal.aborted;) {
     const startMs = performance.now()
     const wait = after === undefined ? {} : { after, waitMs: pollMs }
     const list = await store.admin.jobs.list({ ...wait, signal }).catch((error: unknown) => task.failed(error))

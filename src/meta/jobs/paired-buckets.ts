@@ -46,7 +46,7 @@ export class PairedBuckets {
 
   async #namesOf(numbers: ReadonlySet<number>): Promise<Map<number, string>> {
     const names = new Map<number, string>()
-    for (let from = ''; ; ) {
+    for (let from = ''; ;) {
       const page = await this.#context.queries.buckets(from, pageBuckets)
       for (const { name, record } of page) if (numbers.has(record.number)) names.set(record.number, name)
       if (page.length < pageBuckets) return names

@@ -88,7 +88,7 @@ export async function replayJournals(
 ): Promise<Replayed> {
   let reached: JournalCheckpoint | undefined
   const problems = new Set<string>()
-  for (let before = -1; readApplied(kv).index > before; ) {
+  for (let before = -1; readApplied(kv).index > before;) {
     before = readApplied(kv).index
     problems.clear()
     for (const journal of journals) {

@@ -194,7 +194,7 @@ class JournalStream {
     this.index = index
     let end = await this.#nextCheckpoint(index)
     if (end === undefined) return index
-    for (let [sent, bytes] = [index, 0]; sent < end.index; ) {
+    for (let [sent, bytes] = [index, 0]; sent < end.index;) {
       const earlier = bytes > longBatchBytes ? this.#deps.saved.find((one) => one.index > sent) : undefined
       if (earlier !== undefined && earlier.index < end.index) end = earlier
       await this.#until(() => this.#maySend)

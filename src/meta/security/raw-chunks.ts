@@ -22,7 +22,7 @@ export function mayReadObjectChunks(rights: Rights, queries: Pick<MetaQueries, '
 
 async function hasNoReadDeny(rights: Rights, queries: Pick<MetaQueries, 'buckets'>): Promise<boolean> {
   if (!rights.allows({ action, resource: arnPrefix, effect })) return false
-  for (let from = ''; ; ) {
+  for (let from = ''; ;) {
     const page = await queries.buckets(from, pageBuckets)
     if (!page.every(({ name }) => rights.allows({ ...onKey(action, name, ''), effect }))) return false
     if (page.length < pageBuckets) return true

@@ -69,7 +69,7 @@ export async function* imagePieces(view: KvSnapshot, ranges?: readonly KvRange[]
 
 /** The records of a piece, as views on it. Skips keys whose first byte is below `prefix`. CORRUPT if it is malformed. */
 export function* recordsFrom(piece: Uint8Array, prefix: number): Generator<KvEntry> {
-  for (let at = 0; at < piece.length; ) {
+  for (let at = 0; at < piece.length;) {
     const keyStart = at + headBytes
     if (keyStart > piece.length) throw damaged('an entry is cut short')
     const keyEnd = keyStart + getU32(piece, at)

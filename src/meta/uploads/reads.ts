@@ -135,7 +135,7 @@ export async function listUploads(
   const { bucket, limit } = await checkListing(queries, request)
   const { prefix, delimiter } = request
   const found: (ListedUpload | string)[] = []
-  for (let from = startOf(request); from !== undefined && found.length <= limit; ) {
+  for (let from = startOf(request); from !== undefined && found.length <= limit;) {
     caller.check()
     const wanted = Math.min(limit + 1 - found.length, delimiter === '' ? limit + 1 : foldingBatch)
     const uploads = await queries.multipartUploads(bucket, utf8(prefix), from, wanted)

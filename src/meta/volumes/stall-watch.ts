@@ -134,7 +134,7 @@ export class StallWatch {
 
   /** One seek for each volume, and one for all its snapshots. */
   async #scan(bucket: number): Promise<void> {
-    for (let from: Uint8Array = emptyBytes; !this.#isStopped; ) {
+    for (let from: Uint8Array = emptyBytes; !this.#isStopped;) {
       const [next] = await this.#deps.machine.queries.objects(bucket, emptyBytes, from, 1)
       if (next === undefined) return
       const [, name = '', separator] = /^([^/@]*)([/@]?)/.exec(next.key) ?? []

@@ -135,7 +135,7 @@ export function decodeState(body: Uint8Array, sum: number): LogState | undefined
 /** The intact entries of a frame. A damaged entry is skipped by its length field. */
 export function* intactEntries(frame: Frame, bytes: Uint8Array): Generator<StoredEntry> {
   const end = frame.body + frame.length
-  for (let at = frame.body; at < end; ) {
+  for (let at = frame.body; at < end;) {
     const length = recordLength(bytes, at, end)
     if (length === undefined) return
     const stored = decodeEntry(bytes.subarray(at, at + length))

@@ -298,7 +298,7 @@ export class SegmentLog implements RaftLog {
   async read(first: number, last: number, bytesMax: number): Promise<Entry[]> {
     const out: Entry[] = []
     let size = 0
-    for (let next = first; next <= last && size <= bytesMax; ) {
+    for (let next = first; next <= last && size <= bytesMax;) {
       const entries = await this.#readRange(next, Math.min(last, this.lastIndex))
       if (entries.length === 0) break
       for (const entry of entries) {

@@ -70,7 +70,7 @@ export class TailCopy {
     if (ring === undefined || ring.length < unitBytes) return []
     this.#seed = crc32c(ring, 0, 0, unitBytes)
     const copies: FrameCopy[] = []
-    for (let at = unitBytes; at + unitBytes <= ring.length; ) {
+    for (let at = unitBytes; at + unitBytes <= ring.length;) {
       const copy = this.#copyAt(ring, at)
       if (copy !== undefined) copies.push(copy)
       at = copy?.next ?? at + unitBytes

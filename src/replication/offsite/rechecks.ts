@@ -25,7 +25,7 @@ export function noteDoubt(progress: RuleProgress): void {
 
 async function replay(delivery: OffsiteDelivery, cursor: string, toMs: number): Promise<void> {
   const { source, spec, progress } = delivery.rule
-  for (let after = cursor, isDone = false; !isDone; ) {
+  for (let after = cursor, isDone = false; !isDone;) {
     const page = await source.store.changes(source.bucket, { after, prefix: spec.prefix, signal: delivery.signal })
     for (const change of page.changes) await delivery.add(stepOfChange(change, spec.deletes, progress.state.isMirror))
     after = page.cursor

@@ -52,7 +52,7 @@ export class GenerationLister {
     const common = { versions: '', prefix: prefix || undefined, 'max-keys': pageSize }
     const start = { [this.#connection.dialect.keyMarker]: after, 'max-keys': firstPageSize }
     let held: Generation[] = []
-    for (let position: S3Call['query'] = start; position !== undefined; ) {
+    for (let position: S3Call['query'] = start; position !== undefined;) {
       const { entries, next } = await this.#page(bucket, { ...common, ...position }, order, options)
       const complete: Generation[][] = []
       for (const entry of entries) {

@@ -327,7 +327,7 @@ export class S3Reader {
       prefix: prefix || undefined,
       'encoding-type': 'url',
     }
-    for (let position = start; position !== undefined; ) {
+    for (let position = start; position !== undefined;) {
       const asked: ListingPage['next'] = position
       const size = (asked === start ? options.firstPageSize : undefined) ?? options.pageSize
       const call: ReadCall = { method: 'GET', bucket, query: { ...common, 'max-keys': size, ...asked } }

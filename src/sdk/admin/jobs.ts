@@ -79,7 +79,7 @@ export function createJobs(env: Env, meta: MetaCaller): JobsAdmin {
     notes: async function* (name, noteKind, options = {}) {
       const [job, kind] = [checkedJobName(name), checkedNoteKind(noteKind)]
       let after: holdfast.v1.JobNote.$Properties | undefined
-      for (let more = true; more; ) {
+      for (let more = true; more;) {
         const page: holdfast.v1.ListJobNotesReply = await within(clock, options, 'list the notes', (signal) =>
           meta.call('listJobNotes', { job, kind, ...(after && { after }) }, { signal }),
         )

@@ -41,7 +41,7 @@ class BlockCutter {
 
   /** Each block is valid until the next is requested. */
   *blocksOf(piece: Uint8Array): Generator<Uint8Array, void, void> {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const blockBytes = Math.min(this.#left, limits.blockBytes)
       let block = piece.subarray(at, at + blockBytes - this.#filled)
       at += block.length

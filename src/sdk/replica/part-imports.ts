@@ -167,7 +167,7 @@ export class PartImports {
     const bucket = this.#bucket
     const { env, meta } = this.#deps.upload
     await within(env.clock, { timeoutMs: sweepMs }, 'list uploads', async (signal) => {
-      for (let from = { after: '', afterUploadId: '' }; ; ) {
+      for (let from = { after: '', afterUploadId: '' }; ;) {
         const page = await meta.call('listUploads', { bucket, prefix, ...from }, { signal, attemptMs: listMs })
         for (const { key, uploadId, importEpoch } of page.uploads) {
           if (importEpoch > 0 && importEpoch < epoch) await this.#abort({ bucket, key, uploadId })

@@ -83,7 +83,7 @@ export function createReplica(deps: ObjectDeps): Replica {
       ),
     async *versions(bucket, options = {}) {
       const { prefix = '' } = options
-      for (let from = { after: options.after ?? '', afterSequence: options.afterSequence ?? 0 }; ; ) {
+      for (let from = { after: options.after ?? '', afterSequence: options.afterSequence ?? 0 }; ;) {
         const request = { bucket, prefix, ...from }
         const { entries, hasMore } = await runCall(deps, options, 'list versions', { bucket }, (call) => {
           checkText(prefix, 'prefix')

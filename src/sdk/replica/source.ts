@@ -122,7 +122,7 @@ function sourceOf(
     },
     async *parts() {
       const whole = content()
-      for (let after = 0; after < parts; ) {
+      for (let after = 0; after < parts;) {
         const page = await runCall(deps, options, 'list parts', { bucket, key }, (paging) =>
           meta.call('manifestParts', { manifest, after }, paging),
         )

@@ -42,7 +42,7 @@ function checkedList(parts: Listed): Listed {
 async function storedParts({ meta }: UploadDeps, upload: UploadName, call: Call): Promise<Stored | undefined> {
   const parts = new Map<number, PartEntry>()
   try {
-    for (let after = 0; ; ) {
+    for (let after = 0; ;) {
       const page = await meta.call('listParts', { upload, after }, call)
       for (const part of page.parts) parts.set(part.number, partOf(part))
       if (!page.hasMore) return { upload: present(page.upload, 'upload'), parts }

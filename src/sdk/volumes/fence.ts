@@ -143,7 +143,7 @@ export class Fence {
     const obstacle = this.#obstacle()
     const counted = after(this.#record, commit)
     const next = { ...counted, ...(obstacle && { obstacle }) }
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       throwIfAborted(this.#scope.signal)
       if ((commit.deletes?.length ?? 0) > 0) this.checkNotHeld()
       const startMs = this.#env.clock.monotonicMs()

@@ -52,7 +52,7 @@ export class PacedReads {
   async read(wanted: PacedRange, readRange: ReadRange): Promise<void> {
     const scope = new Scope(this.#clock, { signal: wanted.signal }, 'get', new LightSignal())
     try {
-      for (let { from } = wanted; from < wanted.to; ) from = await this.#readTurn({ ...wanted, from }, readRange, scope)
+      for (let { from } = wanted; from < wanted.to;) from = await this.#readTurn({ ...wanted, from }, readRange, scope)
     } catch (error) {
       throwIfAborted(scope.signal)
       throw error

@@ -237,7 +237,7 @@ export class Upload {
     const { size, cutter } = this.#options
     // Budget charge per byte.
     const part = source.isHeldByCaller && this.#options.concern === 'all' ? heldByCallerPart : 1
-    for (let bytes = 0; ; ) {
+    for (let bytes = 0; ;) {
       throwIfAborted(this.#scope.signal)
       const pace = source.isHeldByCaller ? undefined : this.#deps.busyLink?.pace
       const nextBytes = Math.min(this.#deps.chunkBytes, (size ?? 0) - bytes)

@@ -84,7 +84,7 @@ export async function replayUpTo(
 ): Promise<void> {
   const reached = (): number => readApplied(kv).index
   const unreadable = new Map<JournalSource, Error>()
-  for (let before = -1; reached() > before; ) {
+  for (let before = -1; reached() > before;) {
     before = reached()
     for (const journal of journals) {
       if (reached() >= lastIndex) return

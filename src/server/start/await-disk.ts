@@ -66,7 +66,7 @@ export async function awaitFirstDisk(
   const areAbsent = (disks: readonly Disk[]): boolean => disks.length > 0 && disks.every(({ state }) => state === 'new')
   if (areAbsent(known)) say(`no disk is mounted, so the start waits up to ${firstDiskMs / 1000} s for one`)
   const endMs = env.clock.monotonicMs() + firstDiskMs
-  for (let disks = known; areAbsent(disks) && env.clock.monotonicMs() < endMs; ) {
+  for (let disks = known; areAbsent(disks) && env.clock.monotonicMs() < endMs;) {
     await sleep(env.clock, pollMs, signal)
     disks = await Promise.all(known.map(({ path }) => inspectDisk(env, path)))
   }

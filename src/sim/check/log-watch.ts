@@ -27,7 +27,7 @@ export interface EntryPlace {
 /** The entries of a frame in `bytes`, which begin at `origin` of the segment. */
 function* entriesOf(frame: Frame, bytes: Uint8Array): Generator<{ entry: Entry; at: number; length: number }> {
   const end = frame.body + frame.length
-  for (let at = frame.body; at < end; ) {
+  for (let at = frame.body; at < end;) {
     const length = recordLength(bytes, at, end)
     const stored = length === undefined ? undefined : decodeEntry(bytes.slice(at, at + length))
     if (length === undefined || stored === undefined) return
@@ -76,7 +76,7 @@ export class LogWatch {
     }
     const seed = this.#seeds.get(number)
     if (seed === undefined) return
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const frame = readFrameHeader(bytes, at, seed, offset)
       if (frame === undefined) return
       this.writes++

@@ -22,7 +22,7 @@ interface Mistake {
 async function timeBefore(store: Store, bucket: string): Promise<number> {
   const nowMs = async (): Promise<number> => (await store.admin.undo.get(bucket)).timeMs
   const atMs = await nowMs()
-  for (let laterMs = atMs; laterMs <= atMs; ) laterMs = await nowMs()
+  for (let laterMs = atMs; laterMs <= atMs;) laterMs = await nowMs()
   return atMs
 }
 

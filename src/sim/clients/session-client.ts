@@ -58,7 +58,7 @@ export class SessionClient extends StoreWorker<SessionClientOptions> {
   }
 
   async run(): Promise<void> {
-    for (let isOver = false; !isOver; ) {
+    for (let isOver = false; !isOver;) {
       try {
         const session = await this.#recover()
         while (!this.stopped && (await this.#step(session))) if (this.options.random.chance(0.2)) await this.pause()

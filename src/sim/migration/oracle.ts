@@ -7,7 +7,7 @@ import type { MemoryBucket, MemoryVersion } from '../s3/bucket.ts'
 
 export async function versionsIn(store: Store, bucket: string): Promise<VersionEntry[]> {
   const all: VersionEntry[] = []
-  for (let from = {}; ; ) {
+  for (let from = {}; ;) {
     const { entries, next } = await store.listVersions(bucket, from)
     all.push(...entries)
     if (next === undefined) return all

@@ -90,7 +90,7 @@ class Shrinker {
   /** Removes faults: first half of them at a time, finally one by one. */
   fewerFaults(): void {
     for (let size = this.#best.faults.length; size >= 1; size = Math.floor(size / 2)) {
-      for (let at = 0; at < this.#best.faults.length; ) {
+      for (let at = 0; at < this.#best.faults.length;) {
         const { faults } = this.#best
         if (!this.#attempt({ ...this.#best, faults: without(faults, at, size) })) at += size
       }

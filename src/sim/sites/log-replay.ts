@@ -80,7 +80,7 @@ export class LogReplay {
   #versions(number: number, key: string): Version[] {
     const current = this.#state.get(keys.object(number, key), objectRecord)
     const versions = current === undefined ? [] : [versionOf(current, false)]
-    for (let at = this.#state.get(keys.historyHead(number, key), historyHead)?.newest ?? 0; at !== 0; ) {
+    for (let at = this.#state.get(keys.historyHead(number, key), historyHead)?.newest ?? 0; at !== 0;) {
       const record = this.#state.get(keys.history(number, key, at), historyRecord)
       if (record === undefined) throw new Error(`the history of ${key} links to the missing version ${at}`)
       versions.push(versionOf(record.object, record.isMarker))

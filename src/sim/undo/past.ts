@@ -101,7 +101,7 @@ export class Past {
     const listing = await listingOf(store, this.bucket)
     const nowMs = async (): Promise<number> => (await store.admin.undo.get(this.bucket)).timeMs
     const atMs = await nowMs()
-    for (let laterMs = atMs; laterMs <= atMs; ) laterMs = await nowMs()
+    for (let laterMs = atMs; laterMs <= atMs;) laterMs = await nowMs()
     if (difference(await listingOf(store, this.bucket), listing) !== undefined) return
     if (this.moments.push({ atMs, listing }) > momentsMax) this.moments.shift()
   }

@@ -84,7 +84,7 @@ export class SlotWriter implements ChunkWriter {
       )
     }
     // Hash each block right after copying, while it is in the CPU cache.
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = Math.min(this.#hashed + limits.blockBytes, length)
       const piece = bytes.subarray(at, at + end - this.#received)
       this.#payload.set(piece, this.#received)

@@ -97,7 +97,7 @@ export class StreamGets {
 
   #startQueued(): void {
     const shortMax = this.#host.admission.sending.isPlenty ? shortActiveMax : activeMax
-    for (let at = 0; at < this.#queued.length; ) {
+    for (let at = 0; at < this.#queued.length;) {
       const { request, get } = this.#queued[at] as { request: number; get: Get }
       const { disk, length } = get.message
       const isShort = length > 0 && length <= limits.blockBytes
@@ -216,7 +216,7 @@ export class StreamGets {
       this.#takenMs = this.#host.progress()
       leave()
     }
-    for (let at = 0; at < piece.length && !get.over; ) {
+    for (let at = 0; at < piece.length && !get.over;) {
       const writable = this.#host.writable()
       if (writable !== undefined) {
         await writable

@@ -96,7 +96,7 @@ export function Pass({ path, request, apply, resume, expected, onEnd }: PassProp
   useEffect(() => {
     let keys = 0
     const run = async (): Promise<Partial<Progress>> => {
-      for (let after = ''; !isStopped.current; ) {
+      for (let after = ''; !isStopped.current;) {
         const step = await postJson<RewindAnswer>(path, { ...request, apply, after })
         setProgress((before) => advanced(before, step))
         keys += step.outcomes.length

@@ -14,7 +14,7 @@ export function restarts({ cluster, tally, random }: Context): Feature {
   let kills = random.chance(0.5)
 
   async function untilPuts(more: number, signal: AbortSignal): Promise<void> {
-    for (const wanted = tally.of('puts') + more; tally.of('puts') < wanted && !signal.aborted; ) await delay(100)
+    for (const wanted = tally.of('puts') + more; tally.of('puts') < wanted && !signal.aborted;) await delay(100)
   }
 
   async function restart(signal: AbortSignal): Promise<void> {

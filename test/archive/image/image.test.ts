@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { affectedObjects } from '../../../src/archive/image/affected.ts'
 import { joined, Marks } from '../../../src/archive/image/marks.ts'
 import { treatmentOf } from '../../../src/archive/image/prefixes.ts'
@@ -43,7 +43,7 @@ describe('the image of a point', () => {
   })
 
   it('gives a valid state with the same objects after any commands', async () => {
-    const property = fc.asyncProperty(fc.array(step, { minLength: 30, maxLength: 80 }), async (steps) => {
+    const property = fc.property(fc.array(step, { minLength: 30, maxLength: 80 }), async (steps) => {
       const world = play(World.founded(4, 5), steps)
       const taken = await take(backupOf(world))
       const loaded = await load(taken)

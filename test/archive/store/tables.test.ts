@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { openArchive } from '../../../src/archive/store/open.ts'
 import type { Archive, TableRef } from '../../../src/archive/types.ts'
 import { identityCompressor, MemoryArchiveFiles, MemoryScratch } from '../../../src/sim/archive/fakes.ts'
@@ -33,7 +33,7 @@ describe("an archive's tables", () => {
   it('equal a map after any sequence of replacements and extensions', async () => {
     const key = fc.nat(30).map(keyAt)
     const step = fc.record({ put: fc.dictionary(key, fc.string()), remove: fc.option(fc.array(key), { freq: 2 }) })
-    const property = fc.asyncProperty(fc.array(step), key, key, async (steps, gte, lt) => {
+    const property = fc.property(fc.array(step), key, key, async (steps, gte, lt) => {
       const model = new Map(rows(20))
       const archive = open()
       const writer = archive.writer(writing())

@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Spool } from '../../../src/cli/data/transfer/bounded.ts'
 import { Filter } from '../../../src/cli/data/filter.ts'
 import { decodeName, encodeName } from '../../../src/cli/data/local/names.ts'
@@ -47,12 +47,12 @@ describe('filter', () => {
 })
 
 describe('names that are not UTF-8', () => {
-  it('decodes any bytes reversibly', () => {
+  it('decodes any bytes reversibly', async () => {
     const piece = fc.oneof(
       fc.uint8Array({ maxLength: 4 }),
       fc.string({ unit: 'binary', maxLength: 2 }).map((text) => Buffer.from(text)),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece), (pieces) =>
         encodeName(decodeName(Buffer.concat(pieces))).equals(Buffer.concat(pieces)),
       ),

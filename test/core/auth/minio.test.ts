@@ -1,7 +1,7 @@
 /** Translating MinIO's policies. It covers NotAction, which the MinIO of test/long/migration/migrate-users.test.ts cannot export. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { isAllowed } from '../../../src/core/auth/evaluate.ts'
 import type { JsonObject } from '../../../src/core/auth/json.ts'
 import { translatePolicy } from '../../../src/core/auth/minio/rewrite/translate.ts'
@@ -25,7 +25,7 @@ function matchesInMinio(pattern: string, name: string): boolean {
 }
 
 describe('policies from MinIO', () => {
-  it('name the same buckets and objects as in MinIO, and never more ACLs', () => {
+  it('name the same buckets and objects as in MinIO, and never more ACLs', async () => {
     const pattern = fc
       .array(fc.constantFrom('a', 'b', '*', '?', '/'), { minLength: 1, maxLength: 4 })
       .map((all) => all.join(''))
@@ -33,7 +33,7 @@ describe('policies from MinIO', () => {
       pattern.filter((one) => !one.startsWith('/')),
       { minLength: 1, maxLength: 2 },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(patterns, fc.boolean(), fc.boolean(), (listed, isAllow, isNegated) => {
         const resource = { [isNegated ? 'NotResource' : 'Resource']: listed.map((one) => arnPrefix + one) }
         const own = { Effect: isAllow ? 'Allow' : 'Deny', Action: ['s3:*'], ...resource }

@@ -2,7 +2,7 @@
 
 import { createHmac } from 'node:crypto'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { toHex } from '../../../src/base/bytes.ts'
 import {
   type Capability,
@@ -53,8 +53,8 @@ describe('capability format', () => {
     expect(toHex(sign(sample))).to.equal(body + createHmac('sha256', key).update(body, 'hex').digest('hex'))
   })
 
-  it('verifies to what was signed', () => {
-    fc.assert(fc.property(capabilities, (one) => void expect(verify(sign(one))).to.deep.equal(one)))
+  it('verifies to what was signed', async () => {
+    await fc.assert(fc.property(capabilities, (one) => void expect(verify(sign(one))).to.deep.equal(one)))
   })
 
   it('takes a page of scattered ids with the longest names, and nothing larger', () => {
@@ -69,8 +69,8 @@ describe('capability format', () => {
     expect(verify(signCapability(nodeCrypto, key, body))).to.equal(undefined)
   })
 
-  it('covers exactly the ids that it was made of', () => {
-    fc.assert(
+  it('covers exactly the ids that it was made of', async () => {
+    await fc.assert(
       fc.property(ids, (given) => {
         const capability = { ...sample, ranges: rangesOf(given) }
         for (const id of given.flatMap((one) => [one - 1, one, one + 1])) {
@@ -90,18 +90,18 @@ describe('capability format', () => {
     expect(verify(Buffer.concat([bytes, Buffer.of(0)]))).to.equal(undefined)
   })
 
-  it('refuses random bytes', () => {
+  it('refuses random bytes', async () => {
     const random = fc.uint8Array({ maxLength: 200, size: 'max' })
     const head = sign(sample).subarray(0, 10)
-    fc.assert(
+    await fc.assert(
       fc.property(random, (bytes) => verify(bytes) === undefined && verify(Buffer.concat([head, bytes])) === undefined),
       { numRuns: 1000 },
     )
   })
 
-  it('parses a damaged but correctly signed body exactly or not at all', () => {
+  it('parses a damaged but correctly signed body exactly or not at all', async () => {
     const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 })
-    fc.assert(
+    await fc.assert(
       fc.property(capabilities, edits, fc.nat(30), (capability, changes, cut) => {
         const whole = encodeCapability(capability)
         for (const [at, value] of changes) whole[at % whole.length] = value
@@ -129,8 +129,8 @@ describe('capability keys', () => {
     expect(new Set(keys.map(toHex)).size).to.equal(keys.length)
   })
 
-  it('reach a node at least 45 minutes before a capability needs them', () => {
-    fc.assert(
+  it('reach a node at least 45 minutes before a capability needs them', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 2 ** 42 }), fc.nat(45 * 60_000), (sentMs, laterMs) =>
         periodsAround(sentMs).includes(periodOf(sentMs + laterMs + capabilityLifeMs)),
       ),

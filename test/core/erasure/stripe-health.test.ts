@@ -1,7 +1,7 @@
 /** The judgement of a stripe, against trying every loss. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { canDropCopy, type StripeCopies, stripeHealth } from '../../../src/core/erasure/stripe-health.ts'
 
 const nodes = 7
@@ -19,9 +19,9 @@ function survivors(members: StripeCopies, isLost: (node: number) => boolean): nu
 }
 
 describe('stripe health', () => {
-  it('never promises a failure that the stripe does not survive', () => {
+  it('never promises a failure that the stripe does not survive', async () => {
     const member = fc.uniqueArray(fc.nat(nodes - 1), { maxLength: 2 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(member, { minLength: 6, maxLength: 6 }), (lists) => {
         const members = on(...lists)
         const { spare, zoneSpare, isDecodable } = stripeHealth(k, members, 'node')

@@ -1,7 +1,7 @@
 /** Disk health: the state that each error causes, when a disk is suspect, and that the state does not flap. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   calmMs,
   DiskHealth,
@@ -137,14 +137,14 @@ describe('disk health state', () => {
     expect(health.figures(111_000).syncMs).equal(0)
   })
 
-  it('does not flap on constant input, whatever it is', () => {
+  it('does not flap on constant input, whatever it is', async () => {
     const input = fc.record({
       readError: fc.boolean(),
       places: fc.integer({ min: 1, max: 8 }),
       everyMs: fc.integer({ min: 500, max: 400_000 }),
       tookMs: fc.integer({ min: 0, max: 12_000 }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(input, ({ readError, places, everyMs, tookMs }) => {
         const health = new DiskHealth()
         let changes = 0

@@ -1,7 +1,7 @@
 /** Flap damping: how long a flapping node must stay up before it receives new chunks. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FlapWatch, flapHalfLifeMs, steadyFirstMs, steadyMaxMs } from '../../../src/core/health/flaps.ts'
 
 const node = 'a'
@@ -41,8 +41,8 @@ describe('flapping nodes', () => {
     expect(watch.unsteady(node, steadyFirstMs + 1)).to.equal(undefined)
   })
 
-  it('the wait never exceeds the limit, and does not apply to a node that is down', () => {
-    fc.assert(
+  it('the wait never exceeds the limit, and does not apply to a node that is down', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat(100_000))), (events) => {
         const watch = new FlapWatch()
         let nowMs = 0

@@ -1,7 +1,7 @@
 /** The decision to hand leadership over. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { chooseSuccessor, type LeaderFitness, type MemberFitness } from '../../../src/core/health/handover.ts'
 
 const nodes = ['s1', 's2', 's3', 's4', 's5']
@@ -50,14 +50,14 @@ describe('handover decision', () => {
     expect([after(5000), after(20_000, 9000)]).to.deep.equal(['m2 stalled', 'm2 stalled'])
   })
 
-  it('never returns to a former leader while the faults stay the same', () => {
+  it('never returns to a former leader while the faults stay the same', async () => {
     const some = fc.subarray(nodes)
     const member = fc.record({ heard: some, reached: some, isStalled: fc.boolean(), lacksSpace: fc.boolean() })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(member, { minLength: 2, maxLength: 5 }), (drawn) => {
         const members = drawn.map((one, i) => ({ ...quiet, ...one, id: String(i) }))
         const led = new Set<string>()
-        for (let id: string | undefined = '0'; id !== undefined; ) {
+        for (let id: string | undefined = '0'; id !== undefined;) {
           expect(led).not.to.include(id)
           led.add(id)
           const leader: MemberFitness = members[Number(id)]!

@@ -1,7 +1,7 @@
 /** Node health: the transitions between up, suspected and down. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type HealthEvent, HealthWatch } from '../../../src/core/health/health.ts'
 
 const times = { suspectMs: 3000, downMs: 10_000 }
@@ -154,7 +154,7 @@ describe('health', () => {
     expect(watch.feed({ kind: 'attached', node }, 13_300).map((verdict) => verdict.kind)).to.deep.equal(['up'])
   })
 
-  it('always has a next deadline while a node is not down, and never runs two probes at once', () => {
+  it('always has a next deadline while a node is not down, and never runs two probes at once', async () => {
     const event = fc.oneof(
       fc.constantFrom<HealthEvent>(
         { kind: 'attached', node },
@@ -165,7 +165,7 @@ describe('health', () => {
       ),
       fc.constantFrom('alive' as const, 'refused' as const, 'silent' as const),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(event, fc.nat(4000))), (steps) => {
         const watch = new HealthWatch(times)
         watch.feed({ kind: 'known', node, health: 'up', dial: true }, 0)

@@ -3,7 +3,7 @@
  */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   floorMs,
   slowLimit,
@@ -118,8 +118,8 @@ describe('slow disks', () => {
     expect(slowLimit([50, 200, 400, 600]).limit).above(1500)
   })
 
-  it('does not flap on constant latencies, and never marks the median disk slow', () => {
-    fc.assert(
+  it('does not flap on constant latencies, and never marks the median disk slow', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 5000 }), { minLength: 4, maxLength: 12 }), (syncMs) => {
         const watch = new SlowWatch()
         const seen = run(

@@ -1,7 +1,7 @@
 /** The chooser of meta members, on a model of the cluster that carries out its steps. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type ClusterFacts,
   type MachineFacts,
@@ -302,7 +302,7 @@ describe('the chooser of meta members', () => {
     expect(spareOf(rest)).to.be.at.least(Math.min(spareOf(model.voters), (model.plan.count - 1) / 2))
   }
 
-  it('never lowers redundancy, and settles at the wanted members, after any events (server rule 9)', () => {
+  it('never lowers redundancy, and settles at the wanted members, after any events (server rule 9)', async () => {
     const run = (voters: number, events: readonly { kind: string; at: number; steps: number }[]): void => {
       const model = new Model('0'.repeat(voters), voters)
       for (const { kind, at, steps } of events) {
@@ -325,12 +325,12 @@ describe('the chooser of meta members', () => {
       expect(model.plan.retiring).to.deep.equal([])
     }
     const events = fc.array(event, { maxLength: 60, size: 'max' })
-    fc.assert(fc.property(fc.integer({ min: 1, max: 5 }), events, run), { numRuns: 1500 })
+    await fc.assert(fc.property(fc.integer({ min: 1, max: 5 }), events, run), { numRuns: 1500 })
     // Otherwise few runs keep two servers for long.
     const withWitness = events.map((some) => [
       { kind: 'witness', at: 0, steps: 3 },
       ...some.filter(({ kind, at }) => kind !== 'join' || at === 0),
     ])
-    fc.assert(fc.property(fc.integer({ min: 2, max: 3 }), withWitness, run), { numRuns: 1500 })
+    await fc.assert(fc.property(fc.integer({ min: 2, max: 3 }), withWitness, run), { numRuns: 1500 })
   })
 })

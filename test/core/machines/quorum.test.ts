@@ -1,7 +1,7 @@
 /** The failures that the meta nodes survive, against a search of all failures. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { quorumTolerance, type Voter } from '../../../src/core/machines/quorum.ts'
 
 function search(domains: readonly unknown[], voters: number): number {
@@ -11,7 +11,7 @@ function search(domains: readonly unknown[], voters: number): number {
 }
 
 describe('quorum tolerance', () => {
-  it('is the number of failures that every order of failures survives', () => {
+  it('is the number of failures that every order of failures survives', async () => {
     const name = fc.constantFrom('a', 'b', 'c', 'd', 'e')
     const voter = fc.record({ reachable: fc.nat(5).map((n) => n > 0), machine: name, zone: name })
     const property = fc.property(fc.array(voter, { minLength: 1, maxLength: 7 }), (voters) => {
@@ -21,7 +21,7 @@ describe('quorum tolerance', () => {
       const expected = { disks: by((_, at) => at), machines: by((one) => one.machine), zones: by((one) => one.zone) }
       expect(quorumTolerance(voters, false)).to.deep.equal(expected)
     })
-    fc.assert(property, { seed: 1, numRuns: 200 })
+    await fc.assert(property, { seed: 1, numRuns: 200 })
   })
 
   it('promises nothing about unknown zones, or while the leader has the only copy', () => {

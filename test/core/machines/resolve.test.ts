@@ -1,7 +1,7 @@
 /** Which nodes count as one machine, over reboots, new containers and moves. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type MachineFacts, mayBeSameMachine, resolveMachines } from '../../../src/core/machines/resolve.ts'
 import { hostName } from '../../../src/drivers/system/machine-id.ts'
 import { isMachineName } from '../../../src/model/disks/machine.ts'
@@ -74,7 +74,7 @@ describe('machine identity', () => {
     expect(nodes.start('s2', 'a', 'A').machines).to.equal('a a node:s3')
   })
 
-  it('gives running nodes one machine exactly if they share a kernel, and then settles', () => {
+  it('gives running nodes one machine exactly if they share a kernel, and then settles', async () => {
     const ids = fc.constantFrom('s1', 's2', 's3', 's4', 's5')
     const names = fc.constantFrom('', 'a', 'b', 'a.2', container(1))
     const steps = fc.array(fc.tuple(ids, ids, names, fc.constantFrom('A', 'B', 'C', 'D')), { maxLength: 20 })
@@ -89,7 +89,7 @@ describe('machine identity', () => {
         expect(nodes.machines).to.equal(nodes.start(id, name, boot).machines)
       }
     })
-    fc.assert(property, { seed: 1, numRuns: 300 })
+    await fc.assert(property, { seed: 1, numRuns: 300 })
   })
 
   it('makes distinct, valid names of any host names', () => {

@@ -1,7 +1,7 @@
 /** Random command sequences keep every invariant, and give the same state and digest however they are grouped. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { isValidReplica } from '../../../src/core/meta/objects/acks.ts'
 import { keys } from '../../../src/core/meta/schema/keys.ts'
 import { isRecountDue } from '../../../src/core/meta/objects/losses.ts'
@@ -123,9 +123,9 @@ function play(
 }
 
 describe('the metadata state machine', () => {
-  it('keeps its invariants under random commands', () => {
+  it('keeps its invariants under random commands', async () => {
     const accepted = new Map<string, number>()
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(step, { minLength: 20, maxLength: 100, size: 'max' }),
         fc.constantFrom(1, 2),
@@ -152,12 +152,12 @@ describe('the metadata state machine', () => {
     }
   })
 
-  it('keeps working after a recovery that lost some records and left others stale', () => {
-    fc.assert(
+  it('keeps working after a recovery that lost some records and left others stale', async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { minLength: 20, maxLength: 60, size: 'max' }),
         fc.array(step, { minLength: 20, maxLength: 60, size: 'max' }),
-        fc.infiniteStream(fc.constantFrom('kept', 'kept', 'lost', 'older')),
+        fc.iterator(fc.constantFrom('kept', 'kept', 'lost', 'older'), { minLength: Number.POSITIVE_INFINITY }),
         (before, after, fates) => {
           const whole = play(before.slice(10), new Map()).world
           const older = play(before.slice(10, -10), new Map()).world.map
@@ -183,8 +183,8 @@ describe('the metadata state machine', () => {
     )
   })
 
-  it('reaches the same state and digest however entries are grouped', () => {
-    fc.assert(
+  it('reaches the same state and digest however entries are grouped', async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { minLength: 10, maxLength: 60, size: 'max' }),
         fc.integer({ min: 2, max: 9 }),

@@ -1,7 +1,7 @@
 /** The marks and the spare replicas of kept chunks in the state machine (docs/RULES.md, undo rules 9 and 10). */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { keptKeys } from '../../../src/core/meta/kept/schema.ts'
 import { sequenceOf } from '../../../src/core/meta/objects/versions.ts'
 import { queueOf, unmarkedFrom } from '../../../src/core/meta/undo/read.ts'
@@ -125,9 +125,9 @@ describe('kept chunks', () => {
     site(6).world.refused({ kind: 'markKept', bucket: 1 }, 'INCOMPATIBLE_VERSION')
   })
 
-  it('keep the invariants under random commands, and live objects end with all their replicas wanted', () => {
+  it('keep the invariants under random commands, and live objects end with all their replicas wanted', async () => {
     const step = fc.tuple(fc.nat(7), fc.constantFrom('a', 'b'), fc.nat(5))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 30, maxLength: 40 }), (steps) => {
         const { world, put, remove, restore, mark, unmark, trim, chunks, emptyTrash } = site()
         const versions = [put('a')]

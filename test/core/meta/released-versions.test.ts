@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Prng } from '../../../src/base/prng.ts'
 import type { StoredAttributes } from '../../../src/core/meta/schema/attributes.ts'
 import { bucketKeys, documentRecord, noSettings } from '../../../src/core/meta/schema/bucket-settings.ts'
@@ -112,9 +112,9 @@ function describeVersion(version: number, unpack: () => Promise<Release>): void 
     expect(rows(world.map)).to.deep.equal(rows(map))
   }
 
-  it('for objects, chunks and nodes', () => {
+  it('for objects, chunks and nodes', async () => {
     const steps = fc.array(step, { minLength: 20, maxLength: 100, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => expectSame(play(World.founded(4, version), all))),
       { numRuns: 40 },
     )

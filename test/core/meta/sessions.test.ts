@@ -1,7 +1,7 @@
 /** Client sessions: every call is applied once and always gets its first reply, despite retries and expiry. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { type Command, encodeCommand, type Reply } from '../../../src/core/meta/schema/commands.ts'
 import { keys } from '../../../src/core/meta/schema/keys.ts'
@@ -355,8 +355,8 @@ function check(model: Model, one: Step, nowMs: number, reply: Reply): void {
 }
 
 describe('client sessions against a model', () => {
-  it('answer each call once, whatever is repeated, forgotten or expired, and however entries are grouped', () => {
-    fc.assert(
+  it('answer each call once, whatever is repeated, forgotten or expired, and however entries are grouped', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: 'max' }), small(7), (steps, group) => {
         const world = World.founded(1, 2)
         const grouped = World.founded(1, 2)

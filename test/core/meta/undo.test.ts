@@ -1,7 +1,7 @@
 /** Undo in the state machine (docs/RULES.md, undo rules). */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { sequenceOf, versionIdAt } from '../../../src/core/meta/objects/versions.ts'
 import { noSettings } from '../../../src/core/meta/schema/bucket-settings.ts'
 import { noHold } from '../../../src/core/meta/time/schema.ts'
@@ -131,9 +131,9 @@ describe('kept versions', () => {
     expect(world.object('a')).to.equal(undefined)
   })
 
-  it('keep the invariants under random commands', () => {
+  it('keep the invariants under random commands', async () => {
     const step = fc.tuple(fc.nat(10), fc.constantFrom('a', 'b'), fc.nat(5))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 30, maxLength: 50 }), (steps) => {
         const { world, put, remove, restore, erase, forget, period, versioning, queue } = site()
         for (const [kind, key, n] of steps) {

@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Command, decodeCommand, encodeCommand, versionOf } from '../../../src/core/meta/schema/commands.ts'
 import type { Reply } from '../../../src/core/meta/schema/commands.ts'
 import { newestVersion } from '../../../src/model/version.ts'
@@ -41,8 +41,8 @@ describe('cluster version 1', () => {
     old = await stateMachineOf(await release010())
   })
 
-  it('gives the same state, replies and digest in the released build', () => {
-    fc.assert(
+  it('gives the same state, replies and digest in the released build', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 100, size: 'max' }), (steps) => {
         const world = play(World.founded(), steps)
         const { map, replies } = replay(old, world.log)

@@ -1,6 +1,6 @@
 /** Random commands of cluster version 1 for property tests. Abstract steps are resolved against the current state. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decode } from '../../../src/base/schema.ts'
 import { keyParts, keys } from '../../../src/core/meta/schema/keys.ts'
 import { nodeRecord, trashRecord } from '../../../src/core/meta/schema/records.ts'

@@ -2,7 +2,7 @@
 
 import { createDecipheriv, createHmac } from 'node:crypto'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { encryptedLength, plainBlockBytes, plainLength } from '../../../src/core/object/encrypted-size.ts'
 import { BlockDecryptor, BlockEncryptor, unwrapKey, wrapKey } from '../../../src/core/object/encryption.ts'
@@ -42,8 +42,8 @@ const sizes = fc
   .map(([blocks, more]) => Math.max(1, blocks * plainBlockBytes + more))
 
 describe('the format of encrypted objects', () => {
-  it('reads back from any block, with the sizes that the formulas give', () => {
-    fc.assert(
+  it('reads back from any block, with the sizes that the formulas give', async () => {
+    await fc.assert(
       fc.property(sizes, fc.nat(), (size, pick) => {
         const plain = content(size, size)
         const blocks = encrypt(plain)
@@ -66,9 +66,9 @@ describe('the format of encrypted objects', () => {
     expect(plain).to.deep.equal([...content(5, plainBlockBytes + 3).subarray(-3)])
   })
 
-  it('detects any changed bit', () => {
+  it('detects any changed bit', async () => {
     const places = fc.oneof(fc.nat(23), fc.nat())
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, fc.nat(), places, fc.nat(7), (size, pick, place, bit) => {
         const blocks = encrypt(content(size, size))
         const block = blocks[pick % blocks.length] as Uint8Array
@@ -78,9 +78,9 @@ describe('the format of encrypted objects', () => {
     )
   })
 
-  it('accepts no other sequence of its blocks, even with a forged size', () => {
+  it('accepts no other sequence of its blocks, even with a forged size', async () => {
     const blocks = encrypt(content(1, 3 * plainBlockBytes))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat(2), { minLength: 1, maxLength: 4 }), (order) => {
         fc.pre(order.join() !== '0,1,2')
         expectCorrupt(() => decrypt(order.map((at) => blocks[at] as Uint8Array)))

@@ -1,7 +1,7 @@
 /** Chunk sizes, byte ranges and checksums of objects. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { nextChunkBytes } from '../../../src/core/object/chunker.ts'
 import { sliceOfChunk, spanOfRange } from '../../../src/core/object/range.ts'
 import { blockSumsOf, chunkRoot, type Sum, sumsMatchRoot } from '../../../src/core/chunk/sums.ts'
@@ -51,8 +51,8 @@ describe('range', () => {
     expect(() => spanOfRange(0, [0, 0])).to.throw('starts beyond the end')
   })
 
-  it('splits over chunks into slices that add up to the span', () => {
-    fc.assert(
+  it('splits over chunks into slices that add up to the span', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1 }), fc.nat(), fc.nat(), (lengths, a, b) => {
         const size = lengths.reduce((sum, length) => sum + length, 0)
         const start = Math.min(a % size, b % size)

@@ -1,7 +1,7 @@
 /** The disk balancing plan terminates, moves no more than necessary, and ignores disks within the tolerance. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type DiskFill, planBalance } from '../../../src/core/placement/balance.ts'
 
 const disks = fc.array(
@@ -15,8 +15,8 @@ const disks = fc.array(
 const place = (disk: number, zone = 'a') => ({ disk, node: `s${disk}`, machine: `m${disk}`, zone, active: true })
 
 describe('disk balancing', () => {
-  it('moves only the excess over the mean utilization, and only off disks beyond the tolerance', () => {
-    fc.assert(
+  it('moves only the excess over the mean utilization, and only off disks beyond the tolerance', async () => {
+    await fc.assert(
       fc.property(disks, fc.integer({ min: 1, max: 50 }), (drawn, percent) => {
         const all: DiskFill[] = drawn.map(({ capacityBytes, part }, i) => ({
           ...place(i + 1),

@@ -5,7 +5,7 @@
 
 import type { NodeLocation } from '../../../src/core/placement/spread.ts'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { copysetsOf, lossChance } from '../../../src/core/placement/copysets.ts'
 import { PlacementTable } from '../../../src/core/placement/placement.ts'
 import { Prng } from '../../../src/base/prng.ts'
@@ -21,8 +21,8 @@ function partnersOf(all: readonly NodeLocation[], width: number): Map<string, Se
 }
 
 describe('copysets', () => {
-  it('give every node symmetric partners in enough zones, and not many more than requested', () => {
-    fc.assert(
+  it('give every node symmetric partners in enough zones, and not many more than requested', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 3, max: 60 }),
         fc.integer({ min: 1, max: 5 }),

@@ -1,7 +1,7 @@
 /** Placement: the constraints hold for any cluster, and choices follow the weights. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type DiskWeight, PlacementTable } from '../../../src/core/placement/placement.ts'
 
 const cluster = fc
@@ -37,7 +37,7 @@ function tableOf(disks: readonly DiskWeight[]): PlacementTable {
 }
 
 describe('placement', () => {
-  it('fills zones evenly with one replica a node, for any cluster, exclusions and existing replicas', () => {
+  it('fills zones evenly with one replica a node, for any cluster, exclusions and existing replicas', async () => {
     const args = [
       cluster,
       fc.integer({ min: 1, max: 6 }),
@@ -45,7 +45,7 @@ describe('placement', () => {
       fc.array(fc.nat(20)),
       fc.nat(),
     ] as const
-    fc.assert(
+    await fc.assert(
       fc.property(...args, (disks, copies, exclude, haveAny, seed) => {
         const table = tableOf(disks)
         const byNumber = new Map(disks.map((disk) => [disk.disk, disk]))
@@ -82,8 +82,8 @@ describe('placement', () => {
     )
   })
 
-  it('gives the same result for the same random input, regardless of earlier calls', () => {
-    fc.assert(
+  it('gives the same result for the same random input, regardless of earlier calls', async () => {
+    await fc.assert(
       fc.property(cluster, fc.nat(), (disks, seed) => {
         const table = tableOf(disks)
         const request = { copies: 3, exclude: [1], have: [2] }

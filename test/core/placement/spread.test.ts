@@ -1,7 +1,7 @@
 /** The rule for spreading replicas, against a search of all placements. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { planBalance } from '../../../src/core/placement/balance.ts'
 import { PlacementTable } from '../../../src/core/placement/placement.ts'
 import { type DiskLocation, type DomainLevel, FailureDomains, overlapOf } from '../../../src/core/placement/spread.ts'
@@ -45,8 +45,8 @@ function place(disks: readonly DiskLocation[], copies: number, seed: number, dow
 const valid = (disks: readonly DiskLocation[]) => disks.map((disk) => ({ ...disk, healthy: true, leaving: false }))
 
 describe('spreading replicas', () => {
-  it('spans the most zones, machines, nodes and disks at once, with and without copysets', () => {
-    fc.assert(
+  it('spans the most zones, machines, nodes and disks at once, with and without copysets', async () => {
+    await fc.assert(
       fc.property(clusters(true), replicaCounts, fc.nat(), (disks, copies, seed) => {
         const chosen = place(disks, copies, seed)
         for (const level of levels) expect(span(chosen, level), level).to.equal(Math.min(copies, span(disks, level)))
@@ -56,8 +56,8 @@ describe('spreading replicas', () => {
     )
   })
 
-  it('leaves nothing to repair when machines are in several zones', () => {
-    fc.assert(
+  it('leaves nothing to repair when machines are in several zones', async () => {
+    await fc.assert(
       fc.property(clusters(false), replicaCounts, fc.nat(), (disks, copies, seed) => {
         const chosen = place(disks, copies, seed)
         expect(span(chosen, 'zone')).to.equal(Math.min(copies, span(disks, 'zone')))
@@ -68,8 +68,8 @@ describe('spreading replicas', () => {
     )
   })
 
-  it('does not share a node because another is down', () => {
-    fc.assert(
+  it('does not share a node because another is down', async () => {
+    await fc.assert(
       fc.property(clusters(true), fc.nat(), (disks, seed) => {
         const nodes = span(disks, 'node')
         expect(place(disks, nodes, seed, 's0')).to.have.length(nodes - 1)
@@ -78,8 +78,8 @@ describe('spreading replicas', () => {
     )
   })
 
-  it('asks for a move exactly if one improves the spread', () => {
-    fc.assert(
+  it('asks for a move exactly if one improves the spread', async () => {
+    await fc.assert(
       fc.property(fc.boolean().chain(clusters), replicaCounts, fc.nat(), (disks, copies, seed) => {
         const held = new Seeded(seed).shuffle(disks).slice(0, copies)
         const moves = disks.flatMap((disk) => (held.includes(disk) ? [] : held.map((_, i) => held.with(i, disk))))
@@ -91,8 +91,8 @@ describe('spreading replicas', () => {
     )
   })
 
-  it('trims without giving up a domain that the remaining replicas could span', () => {
-    fc.assert(
+  it('trims without giving up a domain that the remaining replicas could span', async () => {
+    await fc.assert(
       fc.property(clusters(true), replicaCounts, fc.nat(), (disks, copies, seed) => {
         const random = new Seeded(seed)
         const held = valid(random.shuffle(disks).slice(0, copies + 3))

@@ -1,7 +1,7 @@
 /** The configuration that each membership change produces, and the reasons for rejected changes. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type ChangeFacts, leaveJoint, planChange } from '../../../src/core/raft/membership/membership.ts'
 import { decodeConfig, encodeConfig } from '../../../src/core/raft/messages.ts'
 import type { ClusterConfig, MemberChange } from '../../../src/core/raft/types.ts'
@@ -124,14 +124,14 @@ describe('raft membership change plans', () => {
     })
   }
 
-  it('any sequence of changes keeps a voter, at most one witness, sorted members and overlapping majorities', () => {
+  it('any sequence of changes keeps a voter, at most one witness, sorted members and overlapping majorities', async () => {
     const wish = fc.record({
       kind: fc.constantFrom('learner', 'witness', 'promote', 'remove'),
       id: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
       silent: fc.subarray(['a', 'b', 'c', 'd', 'e']),
       replaces: fc.constantFrom(undefined, 'a', 'b', 'c', 'd', 'e'),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(wish, { maxLength: 40, size: 'max' }), (wishes) => {
         let config = configOf(['a', 'b'])
         for (const { kind, id, silent: gone, replaces } of wishes) {

@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts'
@@ -125,8 +125,8 @@ describe('raft with members of two releases', () => {
     }
   })
 
-  it('recovers from any fault', () => {
-    fc.assert(
+  it('recovers from any fault', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.boolean(), { minLength: 3, maxLength: 5 }),
         fc.array(step, { maxLength: 40, size: 'max' }),

@@ -1,7 +1,7 @@
 /** The repair rate stays within its limit, falls when client latency rises, and recovers afterwards. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { budgetRules, idleSamples, NodeBudget } from '../../../src/core/repair/budget.ts'
 import { Pacer } from '../../../src/core/repair/pacer.ts'
 import { repairPresets } from '../../../src/model/states.ts'
@@ -58,7 +58,7 @@ describe('repair budget', () => {
     })
   }
 
-  it('never falls below its minimum, and never rises while client latency is high', () => {
+  it('never falls below its minimum, and never rises while client latency is high', async () => {
     const one = fc.record({
       puts: fc.nat(5),
       putMs: fc.integer({ min: 0, max: 200 }),
@@ -67,7 +67,7 @@ describe('repair budget', () => {
       copiedBytes: fc.integer({ min: 0, max: 500 * MiB }),
       elapsedMs: fc.integer({ min: 0, max: 2000 }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(one, { maxLength: 60, size: 'max' }),
         fc.constantFrom(...repairPresets),
@@ -87,9 +87,9 @@ describe('repair budget', () => {
     )
   })
 
-  it('admits at most its rate plus one chunk in any interval', () => {
+  it('admits at most its rate plus one chunk in any interval', async () => {
     const step = fc.record({ waitMs: fc.nat(300), bytes: fc.integer({ min: 1, max: 8 * MiB }) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: 'max' }), fc.integer({ min: 1, max: 100 }), (steps, mib) => {
         const pacer = new Pacer(mib * MiB)
         const through: { atMs: number; bytes: number }[] = []

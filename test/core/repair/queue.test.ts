@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { landedMax, type RepairItem, RepairQueue } from '../../../src/core/repair/queue.ts'
 import type { CopyPlan, SlotView } from '../../../src/core/repair/slots.ts'
 import { parkReasons, type RepairClass, repairClasses } from '../../../src/model/states.ts'
@@ -84,8 +84,8 @@ class Oracle {
 }
 
 describe('repair queue', () => {
-  it('starts the most urgent runnable item, within all slot limits', () => {
-    fc.assert(
+  it('starts the most urgent runnable item, within all slot limits', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120, size: 'max' }), (steps) => {
         const queue = new RepairQueue<CopyPlan, Facts>(slots, 10_000)
         const oracle = new Oracle()

@@ -1,7 +1,7 @@
 /** The storm brake against a slow oracle that checks every group of nodes that went down within the window. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type StormNode, stormOf, togetherMs } from '../../../src/core/repair/storm.ts'
 
 const holdMs = 1_800_000
@@ -64,13 +64,13 @@ describe('storm brake', () => {
     expect(stormOf(nodes(4, 2, { 0: 5000 }), 0, holdMs, 6000)).to.equal(undefined)
   })
 
-  it('matches the oracle for any sequence of node failures', () => {
+  it('matches the oracle for any sequence of node failures', async () => {
     const time = fc.option(fc.integer({ min: 1, max: 4 * togetherMs }), { nil: undefined })
     const many = fc.array(fc.record({ zone: fc.constantFrom('a', 'b', 'c'), downMs: time }), {
       maxLength: 12,
       size: 'max',
     })
-    fc.assert(
+    await fc.assert(
       fc.property(many, fc.constantFrom(0, togetherMs), (drawn, resumedMs) => {
         const all = drawn.map((node, i) => ({ id: `s${i}`, machine: `m${i}`, ...node }))
         expect(stormOf(all, resumedMs, holdMs, 0)?.untilMs ?? 0).to.equal(slowEnd(all, resumedMs))

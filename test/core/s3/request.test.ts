@@ -1,7 +1,7 @@
 /** The parsers of a request's head, of aws-chunked and of XML, with generated and damaged input. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { S3Error } from '../../../src/core/s3/errors.ts'
 import { ChunkedDecoder } from '../../../src/core/s3/request/aws-chunked.ts'
 import { type RequestHead, readHead, withQueryHeaders } from '../../../src/core/s3/request/head.ts'
@@ -39,7 +39,7 @@ describe('the head of an S3 request', () => {
     return `${bucket}|${key}`
   }
 
-  it('decodes the path once and keeps //, . and ..', () => {
+  it('decodes the path once and keeps //, . and ..', async () => {
     expect(
       ['/', '/b', '/b/', '/b//a/../c/.', '/b/a+b%2520', 'http://h/b/k?x'].map((target) => place(target)),
     ).to.deep.equal(['|', 'b|', 'b|', 'b|/a/../c/.', 'b|a+b%20', 'b|k'])
@@ -47,7 +47,7 @@ describe('the head of an S3 request', () => {
       ['prefix', 'a b+'],
       ['acl', ''],
     ])
-    fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => decodePath(uriEncode(text)) === text))
+    await fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => decodePath(uriEncode(text)) === text))
   })
 
   it('refuses bad escapes, a long key, a parameter with two values and a header in the query that has a line break', () => {
@@ -112,8 +112,8 @@ describe('aws-chunked', () => {
     return { data: Buffer.concat(pieces), trailers: [...decoder.end()] }
   }
 
-  it('gives the data and the trailer, however the body is cut', () => {
-    fc.assert(
+  it('gives the data and the trailer, however the body is cut', async () => {
+    await fc.assert(
       fc.property(chunkLists, fc.integer({ min: 1, max: 60 }), (chunks, step) => {
         expect(decode(encode(chunks), step)).to.deep.equal({
           data: Buffer.concat(chunks),
@@ -130,8 +130,8 @@ describe('aws-chunked', () => {
     }
   })
 
-  it('judges a damaged body alike, whole or byte by byte, and only with S3 errors', () => {
-    fc.assert(
+  it('judges a damaged body alike, whole or byte by byte, and only with S3 errors', async () => {
+    await fc.assert(
       fc.property(chunkLists, damages, (chunks, damage) => {
         const body = damaged(encode(chunks), damage)
         expect(refusal(() => decode(body, 1))).to.equal(refusal(() => decode(body)))
@@ -152,8 +152,8 @@ describe('the XML reader', () => {
   const read = (text: string): string | undefined => refusal(() => parseXml(Buffer.from(text), 'A'))
   const texts = fc.string({ unit: fc.constantFrom(...Array.from(' \t\n\r<>&"\']é😀a')) })
 
-  it('reads back any text that was written, with its spaces', () => {
-    fc.assert(
+  it('reads back any text that was written, with its spaces', async () => {
+    await fc.assert(
       fc.property(fc.array(texts), (keys) => {
         const { markup } = root(
           'A',
@@ -181,9 +181,9 @@ describe('the XML reader', () => {
     }
   })
 
-  it('answers a damaged document with a tree or MalformedXML', () => {
+  it('answers a damaged document with a tree or MalformedXML', async () => {
     const document = Buffer.from('<?xml version="1.0"?><A x="1"><B>a&amp;&#xe9;</B><![CDATA[z]]><C/></A>')
-    fc.assert(
+    await fc.assert(
       fc.property(damages, (damage) =>
         [undefined, 'MalformedXML'].includes(refusal(() => parseXml(damaged(document, damage), 'A'))),
       ),

@@ -4,7 +4,7 @@ import * as hashing from 'node:crypto'
 import { GetObjectCommand } from '@aws-sdk/client-s3'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { S3Error } from '../../../src/core/s3/errors.ts'
 import { ChunkedDecoder } from '../../../src/core/s3/request/aws-chunked.ts'
 import { type RequestHead, readHead } from '../../../src/core/s3/request/head.ts'
@@ -76,7 +76,7 @@ const requests = fc
 describe('SigV4 in the header', () => {
   it('accepts what the AWS SDK signs, and nothing that was changed afterwards', async () => {
     await fc.assert(
-      fc.asyncProperty(requests, async (unsigned) => {
+      fc.property(requests, async (unsigned) => {
         const request = await signed(unsigned)
         const { path, headers } = request
         expect(verdict(request)).to.equal('signed')
@@ -137,7 +137,7 @@ describe('SigV4 in the header', () => {
       fc.nat(8),
       fc.string({ unit: fc.constantFrom(...Array.from('/=;:%&0aZ\u00ff')), maxLength: 4 }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(damage, ([at, length, inserted]) => {
         const damaged = (whole: string): string =>
           whole.slice(0, at % whole.length) + inserted + whole.slice((at % whole.length) + length)
@@ -159,7 +159,7 @@ describe('a presigned SigV4 URL', () => {
   it('is accepted from the AWS SDK for any key and region, until it expires', async () => {
     const client = s3Client(endpoint, credentials, { region: 'moon-1' })
     await fc.assert(
-      fc.asyncProperty(keys, text, async (Key, ResponseContentDisposition) => {
+      fc.property(keys, text, async (Key, ResponseContentDisposition) => {
         const command = new GetObjectCommand({ Bucket: 'bucket', Key, ResponseContentDisposition })
         const request = requestOf(
           await getSignedUrl(client, command, { expiresIn: 60, signingDate: new Date(signedMs) }),
@@ -172,8 +172,8 @@ describe('a presigned SigV4 URL', () => {
     )
   })
 
-  it('made here names its key also after a browser has normalized it', () => {
-    fc.assert(
+  it('made here names its key also after a browser has normalized it', async () => {
+    await fc.assert(
       fc.property(fc.oneof(keys, fc.constantFrom('a/../b', './a', 'a//b/.')), (key) => {
         fc.pre(key !== '.' && key !== '..')
         const link = { endpoint, bucket: 'bucket', key, query: { versionId: '7' }, credentials, nowMs: signedMs }

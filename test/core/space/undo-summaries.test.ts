@@ -1,7 +1,7 @@
 /** The pure estimates of undo: what it has forgotten, and which bucket causes too many records. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { noHold } from '../../../src/core/meta/time/schema.ts'
 import { forgottenSince, groupOf, lossIn, withGroups } from '../../../src/core/meta/undo/forgotten.ts'
 import type { ForgottenGroup, KeptRecord } from '../../../src/core/meta/undo/schema.ts'
@@ -17,10 +17,10 @@ function forgotten(key: string, modifiedMs: number, removedMs: number): Forgotte
 describe('the summary of forgotten versions', () => {
   const name = fc.array(fc.constantFrom('a', 'b', '/'), { maxLength: 11 }).map((letters) => letters.join(''))
 
-  it('has bounds that hold for every time and prefix', () => {
+  it('has bounds that hold for every time and prefix', async () => {
     const version = fc.record({ key: name, lifeMs: fc.nat(300), pauseMs: fc.nat(10) })
     const selection = fc.record({ prefix: name, atMs: fc.nat(800), exact: fc.boolean() })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(version, { maxLength: 80, size: 'max' }), selection, (versions, wanted) => {
         let removedMs = 300
         const all = versions.map(({ key, lifeMs, pauseMs }) => ({

@@ -1,7 +1,7 @@
 /** How cluster time follows the wall clocks. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { majorityMs, type Reading, skewMaxMs } from '../../../src/core/time/agreement.ts'
 import { decide, followAfterMs, gapMaxMs, type Times } from '../../../src/core/time/decide.ts'
 
@@ -16,7 +16,7 @@ const passed = (times: Times, ms: number): Times => ({
 })
 
 describe('the decision about cluster time', () => {
-  it('never confirms a future time, whatever one machine shows and whichever others are down', () => {
+  it('never confirms a future time, whatever one machine shows and whichever others are down', async () => {
     const step = fc.record({
       errorMs: fc.oneof(
         fc.constant(0),
@@ -27,7 +27,7 @@ describe('the decision about cluster time', () => {
       stopsMs: fc.option(fc.nat(100 * dayMs)),
       differedMs: fc.nat(2 * followAfterMs),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         let [times, trueMs] = [running, startMs]
         for (const { errorMs, heard, runsMs, stopsMs, differedMs } of steps) {

@@ -1,7 +1,7 @@
 /** Compares extents, memory tables and merges with arrays of one entry a byte, and checks the stored formats. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { cover, type ExtentList, overlay, zeros } from '../../../src/core/volume/extents.ts'
 import { decodeIndex, encodeIndex, type Layout, LayoutBuilder } from '../../../src/core/volume/format.ts'
 import { parseDataKey, volumeKeys } from '../../../src/core/volume/keys.ts'
@@ -57,8 +57,8 @@ function expectSorted(rows: readonly (readonly number[])[]): void {
 }
 
 describe('volume extents', () => {
-  it('overlay shows each byte from the newest list that has it', () => {
-    fc.assert(
+  it('overlay shows each byte from the newest list that has it', async () => {
+    await fc.assert(
       fc.property(extentLists, (lists) => {
         expect(paint([overlay(lists)])).to.deep.equal(paint(lists))
         expectSorted(rowsOf(overlay(lists)))
@@ -66,8 +66,8 @@ describe('volume extents', () => {
     )
   })
 
-  it('cover reports each wanted byte once, as found or as left', () => {
-    fc.assert(
+  it('cover reports each wanted byte once, as found or as left', async () => {
+    await fc.assert(
       fc.property(parts, parts, (stored, asked) => {
         const [list, wanted] = [build(stored).extents, build(asked).extents]
         const seen = Array.from({ length: space }, () => '')
@@ -96,9 +96,9 @@ describe('a volume memory table', () => {
     return content
   }
 
-  it('holds the last write of each byte, and gives a flush what no completed flush has taken', () => {
+  it('holds the last write of each byte, and gives a flush what no completed flush has taken', async () => {
     const write = fc.tuple(fc.nat(30), fc.uint8Array({ minLength: 1, maxLength: 20 }), fc.boolean())
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.oneof(write, write, fc.constantFrom('begin', 'end')), { size: 'medium' }), (steps) => {
         const table = new MemoryTable()
         const all: TableExtent[] = []
@@ -126,8 +126,8 @@ describe('a volume memory table', () => {
 })
 
 describe('a volume merge', () => {
-  it('keeps visible data, and drops zeros only at the bottom', () => {
-    fc.assert(
+  it('keeps visible data, and drops zeros only at the bottom', async () => {
+    await fc.assert(
       fc.property(extentLists, fc.boolean(), (lists, includesOldest) => {
         const plan = planMerge(lists, includesOldest)
         const kindOf = (byte: Byte): string | undefined => byte && (byte.position === zeros ? 'zero' : 'data')
@@ -138,8 +138,8 @@ describe('a volume merge', () => {
     )
   })
 
-  it('of any set of layers changes no byte, and is no larger than measured', () => {
-    fc.assert(
+  it('of any set of layers changes no byte, and is no larger than measured', async () => {
+    await fc.assert(
       fc.property(extentLists, fc.nat(), (lists, mask) => {
         const chosen = [...lists.keys()].filter((index) => (mask >> index) % 2 === 1)
         const live = liveExtents(lists, new MemoryTable())
@@ -153,9 +153,9 @@ describe('a volume merge', () => {
     )
   })
 
-  it('fits in one commit', () => {
+  it('fits in one commit', async () => {
     const sizes = fc.array(fc.constantFrom(0, 10, 100, 1000, 4096, 9999), { maxLength: 150, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (list) => {
         const run = smallLayerRun(list, 4096)
         if (run !== undefined) expect(list.slice(run.from, run.to).length).to.be.within(8, mergeLayersMax)
@@ -168,8 +168,8 @@ describe('the stored formats of a volume', () => {
   const isCorrupt = (work: () => unknown): void =>
     void expect(work).to.throw(StoreError).with.property('code', 'CORRUPT')
 
-  it('decode an index to what was encoded', () => {
-    fc.assert(
+  it('decode an index to what was encoded', async () => {
+    await fc.assert(
       fc.property(parts, fc.constantFrom(1, 5000), fc.constantFrom(0, 2 ** 46), (list, scale, start) => {
         const layout = build(list, scale, start)
         const { extents, dataStart } = decodeIndex('key', encodeIndex(layout), layout.size)
@@ -187,9 +187,9 @@ describe('the stored formats of a volume', () => {
     expect(Buffer.from(encodeIndex(layout)).toString('hex')).to.equal(hex.join(''))
   })
 
-  it('refuse an object of another size, and decode a damaged index only to extents within the object', () => {
+  it('refuse an object of another size, and decode a damaged index only to extents within the object', async () => {
     const damage = fc.tuple(fc.nat(), fc.integer({ min: 1, max: 255 }))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part, { minLength: 1 }), damage, (list, [place, bits]) => {
         const layout = build(list)
         const bytes = encodeIndex(layout)

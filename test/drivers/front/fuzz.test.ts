@@ -8,7 +8,7 @@ import { connect as connectHttp2, type Http2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { protocolOf } from '../../../src/drivers/front/sniffer.ts'
 import { credentialsOf } from '../../../src/drivers/grpc/admission.ts'
 import { MessageStream } from '../../../src/drivers/grpc/bare.ts'
@@ -103,7 +103,7 @@ function readLane(pieces: Iterable<Buffer>, keeps: boolean, pauses: boolean, isB
   )
   for (const piece of pieces) {
     // Like a TLS socket, which delivers the rest of its input even after a pause.
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const buffer = reader.next()
       assert.ok(buffer.length > 0 && buffer.length <= dataBytesMax)
       const count = piece.copy(buffer, 0, at)
@@ -137,7 +137,7 @@ function readGrpc(pieces: Iterable<Buffer>): string[] {
 }
 
 describe('fuzzing the parsers that run before authentication', () => {
-  it('the sniffer decides within the longest hello, and never takes a partial hello for a whole one', () => {
+  it('the sniffer decides within the longest hello, and never takes a partial hello for a whole one', async () => {
     const longestHello = encodeHello('x'.repeat(255), { k: 'x'.repeat(12 * 1024 - 2) }).length
     const property = fc.property(openings, fc.nat(60), (bytes, cut) => {
       const [whole, early] = [protocolOf(bytes), protocolOf(bytes.subarray(0, cut))]
@@ -145,10 +145,10 @@ describe('fuzzing the parsers that run before authentication', () => {
       if (whole?.name === 'lane') assert.ok(whole.length <= bytes.length)
       if (early !== undefined && early.name !== 'http2') assert.deepEqual(early, whole)
     })
-    fc.assert(property, { numRuns: 500 })
+    await fc.assert(property, { numRuns: 500 })
   })
 
-  it('lane frames give the same result however they are split or paused', () => {
+  it('lane frames give the same result however they are split or paused', async () => {
     const property = fc.property(
       mutated(laneFrames),
       readLengths,
@@ -159,19 +159,19 @@ describe('fuzzing the parsers that run before authentication', () => {
         assert.ok(readLane(piecesOf(bytes, lengths), keeps, true, isBulk) === expected)
       },
     )
-    fc.assert(property, { numRuns: 400 })
+    await fc.assert(property, { numRuns: 400 })
   })
 
-  it('gRPC framing ends with one verdict, the same however the bytes are split', () => {
+  it('gRPC framing ends with one verdict, the same however the bytes are split', async () => {
     const property = fc.property(mutated(grpcMessages), readLengths, (bytes, lengths) => {
       const expected = readGrpc(piecesOf(bytes, [bytes.length]))
       assert.match(expected.at(-1) ?? '', /^(end|INVALID_ARGUMENT|UNAVAILABLE)$/)
       assert.deepEqual(readGrpc(piecesOf(bytes, lengths)), expected)
     })
-    fc.assert(property, { numRuns: 400 })
+    await fc.assert(property, { numRuns: 400 })
   })
 
-  it('any key header gives a short key, and never an anonymous call', () => {
+  it('any key header gives a short key, and never an anonymous call', async () => {
     const text = fc.string({ maxLength: 2400, size: 'max' })
     const value = fc.oneof(
       fc.constant(undefined),
@@ -189,7 +189,7 @@ describe('fuzzing the parsers that run before authentication', () => {
       // One more character than the limit lets the node tell that a token is oversized.
       assert.ok(sessionToken.length <= sessionLimits.tokenLengthMax + 1)
     })
-    fc.assert(property, { numRuns: 200 })
+    await fc.assert(property, { numRuns: 200 })
   })
 
   for (const mode of ['permissive', 'required'] as const) {
@@ -228,7 +228,7 @@ describe('fuzzing the parsers that run before authentication', () => {
       }
 
       it('any first bytes, with or without TLS, harm nobody else', async () => {
-        const property = fc.asyncProperty(openings, readLengths, fc.boolean(), async (bytes, lengths, isSecure) => {
+        const property = fc.property(openings, readLengths, fc.boolean(), async (bytes, lengths, isSecure) => {
           const socket = await (isSecure ? secureSocket() : network.socket(served.address))
           for (const piece of piecesOf(bytes, lengths)) socket.write(piece)
           socket.end()
@@ -253,7 +253,7 @@ describe('fuzzing the parsers that run before authentication', () => {
         const path = fc.constantFrom(methodOf('unary').path, methodOf('bare').path, '/grpc.health.v1.Health/Check', '/')
         const client = connectHttp2(`https://${served.address}`, { ca: ca.ca })
         network.onStop(() => client.destroy())
-        const property = fc.asyncProperty(path, metadata, mutated(grpcMessages), async (to, headers, body) => {
+        const property = fc.property(path, metadata, mutated(grpcMessages), async (to, headers, body) => {
           const stream = client.request({
             ':method': 'POST',
             ':path': to,

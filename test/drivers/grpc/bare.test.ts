@@ -173,7 +173,7 @@ describe('gRPC streams on bare HTTP/2', () => {
     strangers.push(stranger)
     stranger.on('stream', (stream) => {
       stream.on('error', () => undefined)
-      answer(stream)
+      answer(stream as ServerHttp2Stream)
     })
     await new Promise<void>((resolve) => stranger.listen(0, '127.0.0.1', resolve))
     const stream = kit.client.open(`127.0.0.1:${(stranger.address() as AddressInfo).port}`, pipe)

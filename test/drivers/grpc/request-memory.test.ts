@@ -79,7 +79,7 @@ describe('gRPC servers and incomplete messages', () => {
     sockets.push(socket)
     let answer = Buffer.alloc(0)
     socket.on('data', (piece) => {
-      answer = Buffer.concat([answer, piece])
+      answer = Buffer.concat([answer, piece as Buffer])
     })
     socket.write(beginning(path))
     await until(() => answer.length > 0, 'the server is there')

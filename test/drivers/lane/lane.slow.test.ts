@@ -53,7 +53,7 @@ describe('the lane', () => {
     sockets.push(socket)
     const pieces: Buffer[] = []
     let closed = false
-    socket.on('data', (piece) => pieces.push(piece))
+    socket.on('data', (piece: Buffer) => pieces.push(piece))
     socket.on('error', () => undefined)
     socket.on('close', () => {
       closed = true

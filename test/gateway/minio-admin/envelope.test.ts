@@ -1,7 +1,7 @@
 /** The encrypted bodies of MinIO's admin API, and the derivation of their keys. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createKeyDerivation } from '../../../src/drivers/digests/key-derivation.ts'
 import { open, readHeader, seal, suites, usualSuite } from '../../../src/gateway/minio-admin/envelope.ts'
 import { AdminError } from '../../../src/gateway/minio-admin/errors.ts'
@@ -30,8 +30,8 @@ describe("the envelope of MinIO's admin API", () => {
     })
   }
 
-  it('opens what it has sealed', () => {
-    fc.assert(
+  it('opens what it has sealed', async () => {
+    await fc.assert(
       fc.property(keys, bytes(8), contents, (key, nonce, content) => {
         const envelope = seal(key, nonce, content)
         expect(readHeader(envelope).suite).to.equal(key.suite)
@@ -40,8 +40,8 @@ describe("the envelope of MinIO's admin API", () => {
     )
   })
 
-  it('refuses a changed bit, a cut, an addition, and a cut between fragments', () => {
-    fc.assert(
+  it('refuses a changed bit, a cut, an addition, and a cut between fragments', async () => {
+    await fc.assert(
       fc.property(keys, bytes(8), contents, fc.nat(), (key, nonce, content, random) => {
         const envelope = Buffer.from(seal(key, nonce, content))
         // The salt and the suite select the key, which is given here.
@@ -55,8 +55,8 @@ describe("the envelope of MinIO's admin API", () => {
     )
   })
 
-  it('refuses random bytes with a typed error', () => {
-    fc.assert(
+  it('refuses random bytes with a typed error', async () => {
+    await fc.assert(
       fc.property(keys, fc.uint8Array({ maxLength: 200, size: 'max' }), ({ key }, envelope) => {
         expect(() => open({ ...readHeader(envelope), key }, envelope)).to.throw(AdminError)
       }),

@@ -89,7 +89,7 @@ export class Client {
   async take(length: number): Promise<Buffer> {
     const { socket } = this
     const parts: Buffer[] = []
-    for (let left = length; left > 0; ) {
+    for (let left = length; left > 0;) {
       const part = socket.read(Math.min(left, Math.max(1, socket.readableLength))) as Buffer | null
       if (part === null) {
         if (socket.destroyed || socket.readableEnded) throw new Error('the connection has ended')

@@ -2,7 +2,7 @@
 
 import { Duplex } from 'node:stream'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Parser } from '../../../src/gateway/nbd/parser.ts'
 import { NbdServer } from '../../../src/gateway/nbd/server.ts'
 import { recordingLog } from '../../support/fakes/recording-log.ts'
@@ -52,7 +52,7 @@ function damaged(bytes: Buffer, changes: readonly (readonly [number, number])[],
 /** The content after the requests in `bytes`, of which only whole and valid ones count. */
 function modelOf(bytes: Buffer): Buffer {
   const disk = Buffer.alloc(size, 1)
-  for (let at = 0; at + 28 <= bytes.length && bytes.readUInt32BE(at) === 0x25609513; ) {
+  for (let at = 0; at + 28 <= bytes.length && bytes.readUInt32BE(at) === 0x25609513;) {
     const [flags, command] = [bytes.readUInt16BE(at + 4), bytes.readUInt16BE(at + 6)]
     const [offset, length] = [bytes.readBigUInt64BE(at + 16), bytes.readUInt32BE(at + 24)]
     const data = at + 28
@@ -92,9 +92,9 @@ async function play(bytes: Buffer, sizes: readonly number[]): Promise<Buffer> {
 }
 
 describe('the NBD server under random input', () => {
-  it('parses the same bytes however they are cut into packets', () => {
+  it('parses the same bytes however they are cut into packets', async () => {
     const steps = fc.array(fc.tuple(fc.uint8Array({ maxLength: 300, size: 'max' }), fc.boolean()))
-    fc.assert(
+    await fc.assert(
       fc.property(steps, packetSizes, (messages, sizes) => {
         const parser = new Parser()
         const packets = packetsOf(Buffer.concat(messages.map(([bytes]) => bytes)), sizes)
@@ -111,7 +111,7 @@ describe('the NBD server under random input', () => {
   })
 
   it('applies exactly the whole and valid requests of a damaged stream', async () => {
-    const property = fc.asyncProperty(requests, damage, fc.nat(40), packetSizes, async (sent, changes, cut, sizes) => {
+    const property = fc.property(requests, damage, fc.nat(40), packetSizes, async (sent, changes, cut, sizes) => {
       const bytes = damaged(Buffer.concat(sent), changes, cut)
       expect(await play(Buffer.concat([handshake, bytes]), sizes)).to.deep.equal(modelOf(bytes))
     })
@@ -120,7 +120,7 @@ describe('the NBD server under random input', () => {
 
   it('ends a damaged handshake in order', async () => {
     const tail = fc.uint8Array({ maxLength: 60 })
-    const property = fc.asyncProperty(damage, fc.nat(20), tail, packetSizes, async (changes, cut, garbage, sizes) => {
+    const property = fc.property(damage, fc.nat(20), tail, packetSizes, async (changes, cut, garbage, sizes) => {
       const bytes = Buffer.concat([damaged(handshake, changes, cut), garbage])
       expect(await play(bytes, sizes)).to.deep.equal(Buffer.alloc(size, 1))
     })

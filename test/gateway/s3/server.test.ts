@@ -201,7 +201,7 @@ describe('the S3 server', () => {
     let isClosed = false
     async function* pieces(): AsyncGenerator<Uint8Array> {
       try {
-        for (const piece = Buffer.alloc(1 << 20); ; ) yield piece
+        for (const piece = Buffer.alloc(1 << 20); ;) yield piece
       } finally {
         isClosed = true
       }

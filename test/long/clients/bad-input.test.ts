@@ -219,7 +219,7 @@ describe('real processes: bad input and bad luck', () => {
   it('loses no increment of many if-match writers', async () => {
     await store.put('bucket', 'counter', '0')
     const writer = async (): Promise<void> => {
-      for (let done = 0; done < 5; ) {
+      for (let done = 0; done < 5;) {
         const object = await store.get('bucket', 'counter')
         const next = String(Number(await object.text()) + 1)
         try {

@@ -97,7 +97,7 @@ for (const { name, kind, writers, bytesOf } of workloads) {
     })
 
     it('takes random overwrites with 70 % of the usable space live', async () => {
-      for (let left = 0.7 * disk.status().freeForNewBytes; left > 0; ) left -= bytesOf(count++)
+      for (let left = 0.7 * disk.status().freeForNewBytes; left > 0;) left -= bytesOf(count++)
       await writeAll(Array.from({ length: count }, (_, slot) => slot))
       const random = seeded(1)
       await writeAll(Array.from({ length: count }, () => Math.floor(random() * count)))

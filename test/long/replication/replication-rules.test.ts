@@ -77,7 +77,7 @@ describe('real processes: replication under crashes', () => {
     }
     await untilConverged(sites, 'load')
     const latest = new Map<string, number>()
-    for (let after = 'start', left = 1; left > 0; ) {
+    for (let after = 'start', left = 1; left > 0;) {
       const page = await b.store.changes('load', { after })
       for (const { key, kind, sequence } of page.changes) {
         if (kind === 'put') expect(sequence, key).to.be.above(latest.get(key) ?? 0)
@@ -199,7 +199,7 @@ describe('real processes: replication lag and limits', () => {
     }
     for (const fault of [() => sites.link.slow(200), () => sites.link.cut(), () => sites.link.restore()]) {
       fault()
-      for (const endMs = Date.now() + 2_000; Date.now() < endMs && acknowledged.size < 900; ) await sample()
+      for (const endMs = Date.now() + 2_000; Date.now() < endMs && acknowledged.size < 900;) await sample()
     }
     expect(largestMs).to.be.above(200)
     await untilConverged(sites, 'rpo')

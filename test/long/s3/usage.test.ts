@@ -64,7 +64,7 @@ describe('real processes: usage', function () {
       (await Promise.all([1, 2, 3, 4].map(() => a.s3('GET', '/')))).filter(({ status }) => status === 200).length
     await until('both workers refuse', async () => (await admittedOfFour()) === 0)
     const startMs = performance.now()
-    for (let admitted = 0; admitted < 20; ) admitted += await admittedOfFour()
+    for (let admitted = 0; admitted < 20;) admitted += await admittedOfFour()
     // Workers with a limit each would need 2 s.
     expect(performance.now() - startMs).to.be.above(3_000)
   })

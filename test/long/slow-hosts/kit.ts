@@ -37,7 +37,7 @@ export async function expectSteadyService(machines: readonly TestMachine[], forM
   const before = machines.flatMap(failuresOf)
   const loads = machines.map((machine) => s3Load(machine, bucket))
   try {
-    for (const endMs = performance.now() + forMs; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + forMs; performance.now() < endMs;) {
       for (const machine of machines) {
         const { verdict, codes } = await statusOf(machine)
         expect(verdict, JSON.stringify(codes)).to.equal('healthy')

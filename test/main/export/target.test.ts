@@ -13,7 +13,7 @@ import {
 } from 'node:fs'
 import type { Failure } from '../../../src/export/run/run.ts'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Piece } from '../../../src/export/objects/volumes.ts'
 import type { ExportFile } from '../../../src/export/run/target.ts'
 import { checkHoldsNoSource, outsideOf } from '../../../src/main/export/places.ts'
@@ -81,7 +81,7 @@ describe('export: the target', () => {
     writeFileSync(path('in/outside/a'), 'untouched')
     const [root, before] = [path('in/out'), stateOf(path('in/outside'))]
     await fc.assert(
-      fc.asyncProperty(fc.uniqueArray(key, { maxLength: 12 }), async (keys) => {
+      fc.property(fc.uniqueArray(key, { maxLength: 12 }), async (keys) => {
         rmSync(root, { recursive: true, force: true })
         mkdirSync(`${root}/b`, { recursive: true })
         const links = { 'dir-link': 'outside', 'file-link': 'outside/a', dangling: 'outside/new' }

@@ -1,7 +1,7 @@
 /** When a gateway starts and ends workers. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type CountLimits,
   decideCount,
@@ -102,8 +102,8 @@ describe('the number of gateway workers', () => {
     .array(fc.tuple(fc.integer({ min: 1, max: 25 }), anyDemand, fc.nat(8)), { minLength: 1, maxLength: 12 })
     .map((phases) => phases.flatMap(([count, demand, room]) => repeated(count, { ...demand, room })))
 
-  it('keeps its limits and the room, and falls only a quiet time after its last change', () => {
-    fc.assert(
+  it('keeps its limits and the room, and falls only a quiet time after its last change', async () => {
+    await fc.assert(
       fc.property(anyLimits, anyPast, (limits, demands) => {
         let [before, changedAt] = [limits.min, -1]
         for (const [at, count] of countsOf(limits, demands).entries()) {
@@ -116,8 +116,8 @@ describe('the number of gateway workers', () => {
     )
   })
 
-  it('settles under any steady load, and then no longer changes', () => {
-    fc.assert(
+  it('settles under any steady load, and then no longer changes', async () => {
+    await fc.assert(
       fc.property(anyLimits, anyPast, anyDemand, (limits, past, demand) => {
         const counts = countsOf(limits, [...past, ...repeated(400, demand)])
         const settled = counts.at(-1)!

@@ -24,7 +24,7 @@ describe('meta service: pairing and imports', () => {
 
   async function listed(limit: number): Promise<string[]> {
     const all: string[] = []
-    for (let from = {}; ; ) {
+    for (let from = {}; ;) {
       const { entries, hasMore } = await kit.meta.call(meta.listReplicaVersions, { bucket, limit, ...from })
       all.push(...entries.map(({ key, sequence }) => `${key} ${sequence}`))
       if (!hasMore) return all

@@ -55,7 +55,7 @@ describe('meta machine: crashes while the state is written', () => {
       const stores = memoryStores()
       let crashes = 0
       let durable = 0
-      for (let done = false; !done; ) {
+      for (let done = false; !done;) {
         const clock = new ManualClock()
         const machine = createMachine(stores, clock)
         await machine.open()
@@ -65,7 +65,7 @@ describe('meta machine: crashes while the state is written', () => {
           states[index],
         )
         const until = crashes < 6 ? index + random.below(40) : log.length
-        for (let at = index; at < Math.min(until, log.length); ) {
+        for (let at = index; at < Math.min(until, log.length);) {
           const group = log.slice(at, Math.min(log.length, at + 1 + random.below(5)))
           await machine.apply(group)
           at += group.length

@@ -1,7 +1,7 @@
 /** The merge of two listings, against a comparison of two maps. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ReplicaVersion } from '../../../src/model/replication/pairing.ts'
 import { compareSites, isSameContent } from '../../../src/replication/copy/compare.ts'
 import type { Comparison, Site } from '../../../src/replication/copy/types.ts'
@@ -54,9 +54,9 @@ function kindOf(source: ReplicaVersion | undefined, destination: ReplicaVersion 
 }
 
 describe('compareSites', () => {
-  it('compares each version id once, by key bytes and then by falling sequence', () =>
-    fc.assert(
-      fc.asyncProperty(listing, listing, async (from, to) => {
+  it('compares each version id once, by key bytes and then by falling sequence', async () =>
+    await fc.assert(
+      fc.property(listing, listing, async (from, to) => {
         const found: Comparison[] = []
         const [a, b] = [siteOf(() => from), siteOf(() => to)]
         for await (const comparison of compareSites(a, b, options)) found.push(comparison)

@@ -1,7 +1,7 @@
 /** Tasks finish in any order, while each key's order, the checkpoint and the rate hold. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Checkpoints } from '../../../src/replication/flow/checkpoints.ts'
 import { KeyQueue, queuedMax } from '../../../src/replication/flow/key-queue.ts'
 
@@ -11,7 +11,7 @@ describe('the key queue of a replication flow', () => {
   it('runs the tasks of each key one at a time and in order', async () => {
     const tasks = fc.array(fc.record({ key: fc.constantFrom('a', 'b', 'c'), turns: fc.nat(3) }), { maxLength: 30 })
     await fc.assert(
-      fc.asyncProperty(tasks, async (list) => {
+      fc.property(tasks, async (list) => {
         const queue = new KeyQueue()
         const events: { key: string; at: number }[] = []
         for (const [at, { key, turns }] of list.entries()) {
@@ -57,8 +57,8 @@ describe('the key queue of a replication flow', () => {
 })
 
 describe('the checkpoints of a replication flow', () => {
-  it('reach exactly the last mark before the first unfinished task', () => {
-    fc.assert(
+  it('reach exactly the last mark before the first unfinished task', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(fc.constantFrom('begin', 'mark'), fc.nat()), { maxLength: 80 }), (script) => {
         let reached = -1
         const checkpoints = new Checkpoints<number>((position) => (reached = position))

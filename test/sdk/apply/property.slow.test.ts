@@ -1,7 +1,7 @@
 /** A seeded sequence of random files, applied to one simulated cluster. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { stringify } from 'yaml'
 import { isStoreError } from '../../../src/model/errors.ts'
 import { fileOf, onSite } from './kit.ts'
@@ -83,7 +83,7 @@ describe('apply with random files', () => {
         if (isStoreError(error) && ['NOT_FOUND', 'CONDITION_FAILED'].includes(error.code)) return error.message
         throw error
       }
-      for (const content of fc.sample(fc.oneof(setUp, setUp, fc.record({ remove: removal })), 40)) {
+      for (const content of await fc.sample(fc.oneof(setUp, setUp, fc.record({ remove: removal })), { numRuns: 40 })) {
         const text = stringify(content)
         const file = fileOf(text)
         const before = await state()

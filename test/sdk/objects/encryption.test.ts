@@ -2,7 +2,7 @@
 
 import { createHash, randomBytes } from 'node:crypto'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { encryptedLength, plainBlockBytes } from '../../../src/core/object/encrypted-size.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
@@ -70,7 +70,7 @@ describe('encrypted objects', () => {
         const store = client({ chunkBytes })
         await store.put(bucket, 'a', body, { encryption: { customerKey } })
         const object = await store.get(bucket, 'a', { customerKey })
-        const ranges = fc.asyncProperty(offsets(body.length), offsets(body.length), async (a, b) => {
+        const ranges = fc.property(offsets(body.length), offsets(body.length), async (a, b) => {
           const [first, last] = [Math.min(a, b), Math.max(a, b)]
           expect(await collect(object.range(first, last).stream({ lend: true }))).to.deep.equal(
             body.subarray(first, last + 1),

@@ -47,7 +47,7 @@ async function moveIn(store: Store, bucket: string, all = ids): Promise<void> {
 /** Lists one version at a time. */
 async function listed(store: Store, bucket: string, each?: (id: string) => Promise<unknown>): Promise<string[]> {
   const all: string[] = []
-  for (let from = {}; ; ) {
+  for (let from = {}; ;) {
     const { entries, next } = await store.listVersions(bucket, { limit: 1, ...from })
     for (const entry of entries) {
       if (!('versionId' in entry)) continue

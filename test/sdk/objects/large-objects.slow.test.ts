@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { plainBlockBytes } from '../../../src/core/object/encrypted-size.ts'
 import { limits } from '../../../src/model/limits.ts'
@@ -30,7 +30,7 @@ describe('encrypted objects with several manifest pages', () => {
       const object = await store.get(bucket, 'b')
       expect(await object.bytes()).to.deep.equal(whole)
       // The second page holds the last 150,000 bytes or so.
-      const ranges = fc.asyncProperty(fc.integer({ min: 1, max: 300_000 }), fc.nat(3000), async (fromEnd, more) => {
+      const ranges = fc.property(fc.integer({ min: 1, max: 300_000 }), fc.nat(3000), async (fromEnd, more) => {
         const first = whole.length - fromEnd
         expect(await object.range(first, first + more).bytes()).to.deep.equal(whole.subarray(first, first + more + 1))
       })

@@ -1,6 +1,6 @@
 /** Random changes of a bucket, and a model of their result. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Store } from '../../../src/sdk/api/types.ts'
 
 export type State = Record<string, string>

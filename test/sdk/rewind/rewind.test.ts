@@ -1,7 +1,7 @@
 /** `store.rewind` on a simulated cluster: against a model, and with each feature of a bucket. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Simulated, simulated } from '../objects/kit.ts'
 import { contents, finish, mark, refusal, rewind, versions } from './kit.ts'
 
@@ -30,7 +30,7 @@ describe('store.rewind', () => {
     'lists, plans, rewinds, repeats and undoes as a model does',
     test(async ({ store }) => {
       let runs = 0
-      const property = fc.asyncProperty(scenario, async ({ unversioned, early, late, ...options }) => {
+      const property = fc.property(scenario, async ({ unversioned, early, late, ...options }) => {
         const bucket = `model-${runs++}`
         const model = new Map<string, string>()
         const play = async (all: typeof early): Promise<Record<string, string>> => {

@@ -1,7 +1,7 @@
 /** With undo, `store.rewind` returns a bucket to each state that a model had, whatever happened in between. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { simulated } from '../objects/kit.ts'
 import { finish, mark, rewind, versions, weekMs } from './kit.ts'
@@ -30,7 +30,7 @@ describe('store.rewind with undo', () => {
     test(async ({ store }) => {
       await store.admin.undo.set({ periodMs: weekMs })
       let runs = 0
-      const property = fc.asyncProperty(scenario, async ({ phases, versioning, ...options }) => {
+      const property = fc.property(scenario, async ({ phases, versioning, ...options }) => {
         const bucket = `model-${runs++}`
         await store.buckets.create(bucket, { config: versioning === 'at once' ? { versioning: 'Enabled' } : {} })
         const model = new Model(store, bucket)

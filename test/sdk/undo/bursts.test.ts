@@ -1,7 +1,7 @@
 /** How changes become bursts. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Listed } from '../../../src/sdk/rewind/history.ts'
 import { burstsMax, FolderBurstFinder, isInBurst, sizeOf } from '../../../src/sdk/undo/bursts.ts'
 import type { KeyChange } from '../../../src/sdk/undo/changes.ts'
@@ -114,7 +114,7 @@ describe('bursts', () => {
     expect(omitted).to.be.above(1000)
   })
 
-  it('count each change once, and select exactly what they count', () => {
+  it('count each change once, and select exactly what they count', async () => {
     const series = fc.record({
       kind: fc.constantFrom('delete', 'overwrite', 'restore'),
       agoMs: fc.oneof(fc.nat(100_000), fc.nat(8_000_000), fc.integer({ min: 3_550_000, max: 3_650_000 })),
@@ -140,7 +140,7 @@ describe('bursts', () => {
         else expect(changes.filter((change) => isInBurst(change, burst))).to.have.length(sizeOf(burst))
       }
     })
-    fc.assert(property, { numRuns: 200 })
+    await fc.assert(property, { numRuns: 200 })
     expect(steady).to.be.above(10)
   })
 })

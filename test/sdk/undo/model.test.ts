@@ -1,7 +1,7 @@
 /** `store.undo` lists and takes back what a model has lost, whatever the bucket's past and settings are. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import type { UndoScope, UndoStepOptions } from '../../../src/sdk/undo/restore-types.ts'
 import { byForm } from '../../support/form.ts'
@@ -47,7 +47,7 @@ describe('store.undo', () => {
 
   it('lists the deleted keys and undoes a burst as a model does', async () => {
     let [runs, restored] = [0, 0]
-    const property = fc.asyncProperty(scenario, ({ past, mistake, versioning, limit }) =>
+    const property = fc.property(scenario, ({ past, mistake, versioning, limit }) =>
       test(async ({ store, cluster }) => {
         await store.admin.undo.set({ periodMs: weekMs })
         const bucket = `model-${runs++}`

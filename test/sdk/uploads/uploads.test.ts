@@ -164,7 +164,7 @@ describe('multipart uploads', () => {
       const made: UploadName[] = []
       for (const key of ['b', 'a/1', 'b', 'a/2', 'c', 'b']) made.push(await store.uploads.create(bucket, key))
       const seen: string[] = []
-      for (let next: { after: string; id?: string | undefined } | undefined = { after: '' }; next !== undefined; ) {
+      for (let next: { after: string; id?: string | undefined } | undefined = { after: '' }; next !== undefined;) {
         const page = await store.uploads.list(bucket, {
           delimiter: '/',
           limit: 1,

@@ -219,7 +219,7 @@ describe('a volume with a backlog of refused spills', () => {
       throw new StoreError('NO_SPACE', 'the disks are full')
     }
     port.delayMs = (request) => (request === 'upload' ? 300 : 0)
-    for (let at = 0; (await codeOf(volume.write(at, filled(blockBytes, 1)))) === 'none'; ) at += blockBytes
+    for (let at = 0; (await codeOf(volume.write(at, filled(blockBytes, 1)))) === 'none';) at += blockBytes
     return { volume, refusals: () => refusals }
   }
 

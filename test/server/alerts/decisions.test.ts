@@ -1,7 +1,7 @@
 /** The pure decisions of alerts: delays, delivery records, messages and settings. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { composeMessage } from '../../../src/core/alerts/message.ts'
 import { activeMutes } from '../../../src/core/alerts/mutes.ts'
 import { bodyOf } from '../../../src/core/alerts/receivers.ts'
@@ -159,7 +159,7 @@ describe('alerts', () => {
     expect([0, 10e6, 11e6].map((wallMs) => activeMutes(mutes, wallMs).length)).to.eql([0, 1, 0])
   })
 
-  it('reach the same delivery record in any order', () => {
+  it('reach the same delivery record in any order', async () => {
     const fields = fc.record({
       deliveries: fc.nat(2),
       failures: fc.nat(2),
@@ -174,7 +174,7 @@ describe('alerts', () => {
       const [first, second] = [all, all.toReversed()].map((list) => list.reduce((a, b) => (isNewer(b, a) ? b : a)))
       expect(first).to.eql(second)
     })
-    fc.assert(property, { seed: 1 })
+    await fc.assert(property, { seed: 1 })
   })
 
   it('keep the text of a finding out of the subject, and let it mention nobody', () => {

@@ -1,7 +1,7 @@
 /** Which storage node gets each disk of a machine, and which disks stop a start. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { StoreError } from '../../../src/model/errors.ts'
 import { assignDisks, type DiskPlan } from '../../../src/server/start/assign-disks.ts'
 import type { Disk } from '../../../src/server/start/inspect-disks.ts'
@@ -25,9 +25,9 @@ describe('the disks of a server', () => {
     expect(Object.fromEntries(nodes)).to.eql({ s1: ['/a'], s2: ['/b', '/c'] })
   })
 
-  it('moves no disk to another node in any order of the list, also while it is unmounted', () => {
+  it('moves no disk to another node in any order of the list, also while it is unmounted', async () => {
     const disks = [used('/a', 's2'), used('/b', 's2'), empty('/c'), empty('/new')]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.shuffledSubarray(disks, { minLength: disks.length }), (order) => {
         expect(plan(order, { '/c': 's2' }).nodes.get('s2')).to.have.members(['/a', '/b', '/c'])
       }),

@@ -70,7 +70,7 @@ export async function emptyExtent(life: DiskRun, random: () => number): Promise<
     return life.placeOf(id++).extent
   }
   const extent = await put()
-  for (let last = extent; last === extent; ) last = await put()
+  for (let last = extent; last === extent;) last = await put()
   const chunks = [...(await chunksByExtent(life))].filter(([number]) => number <= extent)
   const [, victims = []] = chunks[Math.floor(random() * chunks.length)] ?? []
   await life.delete(victims)

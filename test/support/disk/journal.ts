@@ -93,7 +93,7 @@ export class Image {
 
 function readInode(inode: Inode, offset: number, into: Uint8Array): Uint8Array {
   const length = Math.max(0, Math.min(into.length, inode.size - offset))
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     const sector = Math.floor((offset + at) / sectorBytes)
     const skip = (offset + at) % sectorBytes
     const count = Math.min(sectorBytes - skip, length - at)

@@ -18,7 +18,7 @@ const escapedByte = /([\udc80-\udcff])/gu
 export function decodeName(bytes: Buffer): string {
   if (isUtf8(bytes)) return bytes.toString()
   let name = ''
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = [1, 2, 3, 4].find((count) => isUtf8(bytes.subarray(at, at + count)))
     if (length === undefined) name += String.fromCharCode(escapeBase + bytes.readUInt8(at))
     else name += bytes.toString('utf8', at, at + length)

@@ -75,7 +75,7 @@ export type Piece = Uint8Array | { readonly holeBytes: number }
 
 /** Writes at `position`, or else at the file's own position. */
 export async function writeAll(handle: FileHandle, bytes: Uint8Array, position?: number): Promise<void> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     at += (await handle.write(bytes, at, bytes.length - at, position === undefined ? null : position + at)).bytesWritten
   }
 }

@@ -51,7 +51,7 @@ function firstKept(tx: Transaction, number: number, head: FeedHead, { maxAgeMs, 
   let low = Math.max(head.first, head.end - maxChanges)
   const lastIndex = low > head.first ? (changeAt(tx, number, low - 1)?.index ?? 0) : 0
   if (changeAt(tx, number, low) === undefined) low = Math.min(low + 1, head.end)
-  for (let high = head.end; low < high; ) {
+  for (let high = head.end; low < high;) {
     const middle = low + Math.floor((high - low) / 2)
     const change = changeAt(tx, number, middle)
     if (change === undefined || change.index <= lastIndex || nowMs - change.timeMs > maxAgeMs) low = middle + 1

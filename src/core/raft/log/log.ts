@@ -159,7 +159,7 @@ export class RaftLog {
       this.#unsaved = index
     }
     if (index <= this.#durable) this.#durable = index - 1
-    for (let newest = this.#writing.at(-1); newest !== undefined && newest.last >= index; ) {
+    for (let newest = this.#writing.at(-1); newest !== undefined && newest.last >= index;) {
       newest.last = index - 1
       const before = this.#writing.at(-2)?.last ?? this.#durable
       if (newest.last > before) break

@@ -107,7 +107,7 @@ export function fetched(state: RaftState, to: NodeId, read: readonly Entry[]): v
     state.log.term(first.index - 1) !== undefined &&
     entries.every((entry) => state.log.matches(entry.index, entry.term))
   if (!usable) return
-  for (let from = 0; from < entries.length && progress.maySend; ) {
+  for (let from = 0; from < entries.length && progress.maySend;) {
     const next = messageEnd(entries, from, state.limits.messageBytes)
     emitAppend(state, to, progress, (entries[from] as Entry).index - 1, entries.slice(from, next))
     from = next

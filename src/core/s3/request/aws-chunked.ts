@@ -48,7 +48,7 @@ export class ChunkedDecoder {
   /** The data in the next piece of the body, as views of it. */
   push(piece: Uint8Array): Uint8Array[] {
     const out: Uint8Array[] = []
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       if (this.#state === 'data') {
         const data = piece.subarray(at, Math.min(piece.length, at + this.#dataLeft))
         this.#verifier?.update(data)

@@ -77,7 +77,7 @@ export function readRange(
 export async function writeSynced(name: string, body: Uint8Array): Promise<number> {
   await makeFolder(dirname(name))
   await withFile(name, 'wx', async (file) => {
-    for (let at = 0; at < body.length; ) at += (await file.write(body, at)).bytesWritten
+    for (let at = 0; at < body.length;) at += (await file.write(body, at)).bytesWritten
     await file.sync()
   })
   return Math.floor((await stat(name)).mtimeMs)

@@ -54,7 +54,7 @@ export function frameReader<Message>(
   let parts: Uint8Array[] = [head]
   let [part, filled] = [0, 0]
   return (bytes) => {
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const target = parts[part] as Uint8Array
       const taken = bytes.subarray(at, at + target.length - filled)
       target.set(taken, filled)

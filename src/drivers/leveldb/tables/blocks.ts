@@ -34,13 +34,13 @@ export class BlockSearch {
     if (restarts === 0) return undefined
     const end = block.length - 4 * (restarts + 1)
     let low = 0
-    for (let high = restarts - 1; low < high; ) {
+    for (let high = restarts - 1; low < high;) {
       const middle = (low + high + 1) >>> 1
       this.#at = wordAt(block, end + 4 * middle)
       if (this.#compareNext(block, key) < 0) low = middle
       else high = middle - 1
     }
-    for (this.#at = wordAt(block, end + 4 * low); this.#at < end; ) {
+    for (this.#at = wordAt(block, end + 4 * low); this.#at < end;) {
       const order = this.#compareNext(block, key)
       if (order < 0) continue
       return {
@@ -57,7 +57,7 @@ export class BlockSearch {
   forEach(block: Uint8Array, visit: (key: Uint8Array, sequence: number) => void): void {
     const restarts = wordAt(block, block.length - 4)
     const end = restarts === 0 ? 0 : block.length - 4 * (restarts + 1)
-    for (this.#at = 0; this.#at < end; ) {
+    for (this.#at = 0; this.#at < end;) {
       this.#compareNext(block, emptyBytes)
       visit(this.#key.subarray(0, this.#keyLength), this.#sequence())
     }

@@ -43,7 +43,7 @@ export function pack(items: readonly Item[]): Packed {
 export function unpack(packed: Packed, cut: 'slice' | 'subarray' = 'slice'): Item[] {
   const [bytes, view] = [new Uint8Array(packed), new DataView(packed)]
   const items: Item[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = view.getInt32(at)
     at += lengthBytes
     if (length === bytes.length - lengthBytes) return [bytes.subarray(at)]

@@ -62,7 +62,7 @@ async function continueScan({ kv, scans }: Store, id: number, range: KvRange): P
   const entries = scans.get(id) ?? kv.iterate(range)[Symbol.asyncIterator]()
   scans.delete(id)
   const items: Item[] = []
-  for (let bytes = 0; bytes < scanBytesMax && items.length < 2 * (range.atOnce ?? scanEntriesMax); ) {
+  for (let bytes = 0; bytes < scanBytesMax && items.length < 2 * (range.atOnce ?? scanEntriesMax);) {
     const next = await entries.next()
     if (next.done === true) return [...items, undefined]
     const { key, value } = next.value

@@ -107,7 +107,7 @@ export class Tree {
     try {
       const length = Math.min(stats.size, compareBytes)
       const [a, b] = [Buffer.allocUnsafe(length), Buffer.allocUnsafe(length)]
-      for (let at = 0; at < stats.size; ) {
+      for (let at = 0; at < stats.size;) {
         const reads = await Promise.all([first.read(a, 0, length, at), second.read(b, 0, length, at)])
         const count = Math.min(...reads.map(({ bytesRead }) => bytesRead))
         if (count === 0 || a.compare(b, 0, count, 0, count) !== 0) return false

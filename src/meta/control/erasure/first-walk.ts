@@ -45,7 +45,7 @@ export class FirstWalk {
   /** The buckets take turns. */
   async #pass(): Promise<void> {
     const context = this.#context
-    for (let hasMore = true; hasMore && context.nowMs() >= this.#notBeforeMs; ) {
+    for (let hasMore = true; hasMore && context.nowMs() >= this.#notBeforeMs;) {
       hasMore = false
       for (const bucket of this.#withPolicy()) {
         if (conversionOf(context, bucket) === undefined) await context.propose({ kind: 'openConversion', bucket })

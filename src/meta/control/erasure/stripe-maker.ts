@@ -20,8 +20,7 @@ import type { Group } from './walk.ts'
 
 /** `outdated`: the object or its chunks have changed since the walk. */
 export type Outcome =
-  | { readonly kind: 'sealed' | 'outdated' }
-  | { readonly kind: 'unplaced' | 'failed'; readonly reason: string }
+  { readonly kind: 'sealed' | 'outdated' } | { readonly kind: 'unplaced' | 'failed'; readonly reason: string }
 
 interface Member {
   readonly chunk: ChunkId

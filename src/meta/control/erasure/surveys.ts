@@ -95,7 +95,7 @@ export class Surveys {
   async #complete(walk: Walk, startMs: number, untilMs = Number.POSITIVE_INFINITY): Promise<void> {
     const { context } = this.#parts
     let pausedMs = context.nowMs()
-    for (const steps = walk.steps(); context.nowMs() < untilMs && (await steps.next()).done !== true; ) {
+    for (const steps = walk.steps(); context.nowMs() < untilMs && (await steps.next()).done !== true;) {
       if (context.nowMs() < pausedMs + sliceMs) continue
       await (context.nowMs() < startMs + freshMs ? context.turn() : context.sleep(sliceMs))
       pausedMs = context.nowMs()

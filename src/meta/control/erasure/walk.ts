@@ -119,7 +119,7 @@ export class Walk {
 
   /** Reads the whole bucket. */
   async *steps(): Steps {
-    for (let cursor = walkStart; cursor.range !== 'end'; ) {
+    for (let cursor = walkStart; cursor.range !== 'end';) {
       const { listed, next } = await objectsAt(this.#parts.context.queries, this.#bucket, cursor)
       for (const one of listed) if (!this.#skipIfSettled(one)) yield* this.#visit(one)
       cursor = next

@@ -23,7 +23,7 @@ export class OrphanedUploads {
   }
 
   async #sweep(): Promise<void> {
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const buckets = await this.#context.queries.bucketsWithUploads(from, bucketsAtOnce)
       const last = buckets.at(-1)
       if (last === undefined) return

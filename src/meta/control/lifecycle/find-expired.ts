@@ -65,7 +65,7 @@ async function* steps<Entry extends { readonly key: string }>(
   for (const [at, prefix] of prefixesOf(rules).map(utf8).entries()) {
     const order = cursor === undefined ? 1 : part - cursor.part || at - cursor.prefix
     if (order < 0) continue
-    for (let from = order === 0 && cursor?.from.length ? cursor.from : prefix; ; ) {
+    for (let from = order === 0 && cursor?.from.length ? cursor.from : prefix; ;) {
       const entries = await read(prefix, from)
       // The cursor repeats the last key, because its versions are counted from the newest.
       const lastKey = entries.at(-1)?.key

@@ -40,7 +40,7 @@ async function isNeeded(
   here: ReadonlySet<string>,
 ): Promise<boolean> {
   const untilMs = context.nowMs() + checkMs
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const page = await context.queries.diskChunks(missing.number, from, pageEntries)
     // The disk is not fenced yet, so its replicas have not been repaired.
     if (missing.record.live && page.length > 0) return true

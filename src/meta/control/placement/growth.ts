@@ -62,7 +62,7 @@ export class Growth {
 
   /** Returns true if any chunk had this target. */
   async #raiseFrom(copies: number): Promise<boolean> {
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const chunks = await this.#context.queries.limited(copies, from, pageChunks)
       const last = chunks.at(-1)
       if (last === undefined) return from > 0

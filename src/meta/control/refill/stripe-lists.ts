@@ -74,7 +74,7 @@ export class StripeLists {
       if (policy === undefined) continue
       const scheme = fittedScheme(this.#topology, policy)
       if (this.#topology.members.count[scheme.unit] < scheme.k + scheme.m) continue
-      for (let cursor = walkStart; cursor.range !== 'end'; ) {
+      for (let cursor = walkStart; cursor.range !== 'end';) {
         const { listed, next } = await objectsAt(queries, record.number, cursor)
         for (const { object } of listed)
           if (object.chunks >= scheme.m) yield* this.#object(record.number, object, policy, scheme)

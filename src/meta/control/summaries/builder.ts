@@ -46,7 +46,7 @@ export class SummaryBuilder {
   }
 
   async #clear({ build }: SummariesRecord): Promise<void> {
-    for (let gte: Uint8Array | undefined = summaryRange.gte; gte !== undefined; ) {
+    for (let gte: Uint8Array | undefined = summaryRange.gte; gte !== undefined;) {
       const page = await this.#context.queries.entries({ ...summaryRange, gte, limit: summaryStepMax })
       const listed: Uint8Array[] = page.map(({ key }) => key)
       gte = listed[summaryStepMax - 1]

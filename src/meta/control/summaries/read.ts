@@ -83,7 +83,7 @@ export function totalsByDisk({ chunks }: PlacementCounts): Map<DiskNumber, { cou
 }
 
 export async function* pagesOf(queries: Entries, from: Uint8Array, lt: Uint8Array): AsyncGenerator<KvEntry[]> {
-  for (let gte = from; ; ) {
+  for (let gte = from; ;) {
     const page = await queries.entries({ gte, lt, limit: pageEntries })
     if (page.length > 0) yield page
     const last = page[pageEntries - 1]

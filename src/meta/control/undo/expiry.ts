@@ -61,7 +61,7 @@ export class UndoExpiry {
 
   /** Goes on while `apply` takes whole batches. */
   async #forgetAll(bucket: number, cause: 'period' | 'metadata'): Promise<void> {
-    for (let end = 0; ; ) {
+    for (let end = 0; ;) {
       this.#worker.progressed()
       const queue = (await this.#queues.read()).get(bucket)
       if (queue === undefined || queue.first < end) return

@@ -32,7 +32,7 @@ export async function readByBucket<T>(
 ): Promise<Map<number, T>> {
   const records = new Map<number, T>()
   const lt = keyAfterPrefix(keyOf(0).subarray(0, 2)) ?? prefixEnd('~')
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const page = await queries.entries({ gte: keyOf(from), lt, limit: pageRecords })
     for (const { key, value } of page) {
       from = undoKeyParts.bucket(key)

@@ -168,7 +168,7 @@ export class RecordLimit {
   async #forgetOld(holders: readonly Holder[], count: number): Promise<number> {
     const named = new Map(holders.map((holder) => [holder.bucket, holder.named]))
     const beforeMs = reportTimeMs(this.#context) - dayMs
-    for (let done = 0; done < count; ) {
+    for (let done = 0; done < count;) {
       this.#progressed()
       const old = (await this.#queues.oldest(Math.min(count - done, undoBatchMax))).filter(
         ({ bucket, position, entry }) => (entry?.removedMs ?? 0) < beforeMs && position < (named.get(bucket) ?? 0),

@@ -208,7 +208,7 @@ export async function checkStripes(
   next: StripeId,
 ): Promise<{ stripes: number; mismatches: Mismatch[] }> {
   const found = { stripes: 0, mismatches: [] as Mismatch[] }
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const scanned = await context.queries.stripesFrom(at, stripesAtOnce)
     const listed = scanned.filter(({ id }) => next === 0 || id < next)
     found.stripes += listed.length

@@ -65,7 +65,7 @@ export async function* objectsOf(
   name: string,
 ): AsyncGenerator<{ readonly key: string; readonly record: ObjectRecord }[]> {
   const prefix = volumeKeys.prefix(name)
-  for (let from = prefix; ; ) {
+  for (let from = prefix; ;) {
     const batch = await context.queries.objects(bucket, utf8(prefix), utf8(from), undoBatchMax)
     context.check()
     const last = batch.at(-1)

@@ -21,7 +21,7 @@ export interface RoundParts {
 /** Without counts, the cluster is small. */
 async function* deletingOn({ queries, points }: LeaderContext, disk: DiskNumber): AsyncGenerator<readonly ChunkId[]> {
   if (hasCounts(points)) return yield* pendingReplicas(queries, 'deleting', disk)
-  for (let from: ChunkId = 0; ; ) {
+  for (let from: ChunkId = 0; ;) {
     const page = await queries.diskChunks(disk, from, pageEntries)
     const last = page.at(-1)
     if (last === undefined) return

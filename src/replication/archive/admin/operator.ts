@@ -35,7 +35,7 @@ export async function changeSpec(
   change: (spec: ArchiveSpec) => ArchiveSpec,
   secret?: string,
 ): Promise<ArchiveSpec> {
-  for (let job = first; ; ) {
+  for (let job = first; ;) {
     const spec = change(archiveSpecOf(job))
     try {
       await store.admin.jobs.change(job, { ifRevision: job.revision, spec: JSON.stringify(spec), secret }, { signal })

@@ -13,7 +13,7 @@ const rememberedMax = 10_000
 
 /** The next page is requested while one is being used. */
 export async function* flattened(pages: Pages): Entries {
-  for (let page = await pages.next(); page.done !== true; ) {
+  for (let page = await pages.next(); page.done !== true;) {
     const next = pages.next()
     // The reader may stop first.
     next.catch(() => undefined)
@@ -81,7 +81,7 @@ async function orderOf(first: Lookahead, second: Lookahead, a: SourceEntry, b: S
 export async function* union(main: Entries, other: Entries): Entries {
   const [first, second] = [new Lookahead(main), new Lookahead(other)]
   const ids = new Set<string>()
-  for (let key: string | undefined; ; ) {
+  for (let key: string | undefined; ;) {
     const [a, b] = [await first.peek(), await second.peek()]
     const order = a && b ? await orderOf(first, second, a, b) : a ? -1 : 1
     const entry = order <= 0 ? a : b && { ...b, isRecovered: true }

@@ -158,7 +158,7 @@ export class Maintenance implements SpaceUser {
   /** Deletes the records that layers cover, and returns their size. */
   async #deleteRecords(): Promise<number> {
     const { log } = this.#state
-    for (let bytes = 0; ; ) {
+    for (let bytes = 0; ;) {
       const deletes = [...log]
         .filter(({ isCommitted, uncovered }) => isCommitted && uncovered.size === 0)
         .slice(0, changesMax)

@@ -54,7 +54,7 @@ async function* mergedData({ visible, layout }: MergePlan, inputs: readonly Inpu
   for (let left = layout.size - layout.dataStart; left > 0; left -= windowBytes) {
     const out = allocateUninitialized(Math.min(left, windowBytes))
     const wanted = inputs.map((input) => ({ ...input, pieces: [] as Piece[] }))
-    for (let at = 0; at < out.length; ) {
+    for (let at = 0; at < out.length;) {
       offset = Math.max(offset, visible.startAt(index))
       const position = visible.positionAt(index, offset)
       const length = position === zeros ? 0 : Math.min(visible.endAt(index) - offset, out.length - at)

@@ -80,7 +80,7 @@ export class Merges {
       await space.refreshIfStale()
       return this.#step(region, Math.min(factor, space.factor))
     }
-    for (let isDone = false; !isDone; ) isDone = !(await this.#exclusively(region, step))
+    for (let isDone = false; !isDone;) isDone = !(await this.#exclusively(region, step))
   }
 
   /** Release 0.3 merged a region into one layer. Cleaning such a layer does not fit into the reserve of full disks. */

@@ -23,7 +23,7 @@ function ownCopy(bytes: Uint8Array): Uint8Array {
 export function copyFor(table: MemoryTable, bytes: Uint8Array): Uint8Array[] {
   const { slabs } = table
   const parts: Uint8Array[] = []
-  for (let rest = bytes; rest.length > 0; ) {
+  for (let rest = bytes; rest.length > 0;) {
     if (slabs.freeBytes === 0) {
       if (rest.length < slabBytes && table.memoryBytes < tableBytesMin) return [...parts, ownCopy(rest)]
       slabs.buffers.push(pieceMemory.take(slabBytes))

@@ -39,7 +39,7 @@ export class SpillBatches {
   #start(): void {
     if (this.#running === commitsAtOnce || this.#queue.length === 0) return
     const batch: Waiting[] = []
-    for (let bytes = 0; this.#queue.length > 0 && batch.length < batchLayers && bytes < batchBytes; ) {
+    for (let bytes = 0; this.#queue.length > 0 && batch.length < batchLayers && bytes < batchBytes;) {
       const next = this.#queue.shift() as Waiting
       batch.push(next)
       bytes += next.put.size

@@ -93,7 +93,7 @@ export class VolumeState {
 
   /** Calls `visit` for the part of a range in each region. */
   split(start: number, end: number, visit: (region: number, from: number, to: number) => void): void {
-    for (let from = start; from < end; ) {
+    for (let from = start; from < end;) {
       const number = Math.floor(from / this.regionBytes)
       const to = Math.min(end, (number + 1) * this.regionBytes)
       visit(number, from, to)

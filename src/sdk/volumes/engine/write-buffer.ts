@@ -77,7 +77,7 @@ export class WriteBuffer {
 
   /** Rejects with the error of the last spill if no table can be stored, as in a full cluster. */
   async waitForRoom(bytes: number, isTrim: boolean, signal: AbortSignal): Promise<void> {
-    for (let isRetried = false; !this.hasRoom(bytes, isTrim); ) {
+    for (let isRetried = false; !this.hasRoom(bytes, isTrim);) {
       this.relieve(bytes)
       if (this.#spills === 0 && !isRetried) {
         isRetried = true

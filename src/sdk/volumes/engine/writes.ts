@@ -120,7 +120,7 @@ export class Writes implements BufferUser {
       if (bytes === undefined && state.regions.get(number)?.isEmpty !== false) return
       const region = state.region(number)
       const { layerBytes, spillBytes } = state.space
-      for (let at = from; at < to; ) {
+      for (let at = from; at < to;) {
         const isWhole = bytes === undefined || to - at <= layerBytes
         const until = isWhole ? to : at - (at % layerBytes) + layerBytes
         const part = bytes?.subarray(at - start, until - start)

@@ -29,7 +29,7 @@ export async function watchSilence(
 ): Promise<(now: VolumeRecords) => boolean> {
   const { clock } = env
   const isSilent = (now: VolumeRecords): boolean => sign(now) === sign(found)
-  for (let silentMs = 0, probedMs = 0; silentMs < sessionSilenceMs; ) {
+  for (let silentMs = 0, probedMs = 0; silentMs < sessionSilenceMs;) {
     const startMs = clock.monotonicMs()
     await sleep(clock, pollMs, signal)
     const probes = silentMs - probedMs >= probeMs

@@ -244,7 +244,7 @@ export class Spool {
   /** Why `changes` would throw. */
   damage(): string | undefined {
     try {
-      for (const changes = this.changes(); !changes.next().done; );
+      for (const changes = this.changes(); !changes.next().done;);
       return undefined
     } catch (error) {
       if (isStoreError(error) && error.code === 'CORRUPT') return error.message

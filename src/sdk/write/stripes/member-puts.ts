@@ -47,7 +47,7 @@ export class MemberPuts {
   async store(position: number, fields: PutFields, bytes: Uint8Array): Promise<SignedAck> {
     const { env, writes, placements } = this.#deps
     let refusedMs: number | undefined
-    for (let spares = 0; ; ) {
+    for (let spares = 0; ;) {
       const target = this.#targets[position] as Target
       try {
         return await this.#put(new MemberPut(this.#deps, target, fields, bytes, this.#signal))

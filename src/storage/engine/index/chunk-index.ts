@@ -46,9 +46,7 @@ const unreadable = new Uint8Array(0)
 
 /** `damaged`: a record exists but fails its checksum. */
 export type IndexLookup =
-  | { readonly kind: 'held'; readonly record: ChunkRecord }
-  | { readonly kind: 'damaged' }
-  | { readonly kind: 'none' }
+  { readonly kind: 'held'; readonly record: ChunkRecord } | { readonly kind: 'damaged' } | { readonly kind: 'none' }
 
 export class ChunkIndex {
   readonly digests: DigestStore

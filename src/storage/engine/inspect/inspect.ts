@@ -397,7 +397,7 @@ class Inspector {
   }
 
   async *#records() {
-    for (let from = 0; this.#index !== undefined; ) {
+    for (let from = 0; this.#index !== undefined;) {
       const page = await this.#index.records(from, pageRecords)
       yield* page
       const last = page.at(-1)

@@ -67,7 +67,7 @@ export class ExtentScanner {
     const nonce = this.#held.header?.nonce
     if (nonce === undefined) return
     const decode = this.#corrects ? recoverGroupHeader : decodeGroupHeader
-    for (let at = from, gapStart = from; at < until; ) {
+    for (let at = from, gapStart = from; at < until;) {
       let group: FoundGroup | undefined
       try {
         // The window grows with the gap, because replay searches the whole unused rest of the last extent.

@@ -61,7 +61,7 @@ export async function gapsOfLog(extents: ExtentFiles, sum: Sum): Promise<Gaps> {
 /** The indexed chunks in `gaps` whose bytes still exist, in the index or after the damaged head. */
 export async function hiddenChunks(index: ChunkIndex, gaps: Gaps): Promise<ChunkId[]> {
   const hidden: ChunkId[] = []
-  for (let from: ChunkId | undefined = 0; from !== undefined; ) {
+  for (let from: ChunkId | undefined = 0; from !== undefined;) {
     const page = await index.records(from, pageRecords)
     for (const { id, record } of page) {
       if (record === undefined) continue

@@ -97,7 +97,7 @@ export async function walkLost(
   stopped: () => boolean,
 ): Promise<number> {
   let count = 0
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const page = await index.records(from, pageRecords)
     const hits: Promise<void>[] = []
     for (const { id, record } of page) {

@@ -294,7 +294,7 @@ export async function dropTail(
   try {
     const buffer = new Uint8Array(scanBufferBytes)
     // Repeat, because erasing a header may expose an older group under it.
-    for (let found = true; found; ) {
+    for (let found = true; found;) {
       found = false
       for await (const group of new ExtentScanner(held, parts.sum, buffer, 'correcting').groups(end.offset, tail)) {
         await held.file.write(blank, group.offset)

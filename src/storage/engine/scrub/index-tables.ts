@@ -32,7 +32,7 @@ async function* checkTables({ deps, parts }: OpenDisk, onDamage: (damage: string
 
 /** Frees the space of dropped copies. The records that replaced them are too small to make LevelDB do that. */
 async function* compactTables({ parts: { index } }: OpenDisk, isWanted: () => boolean): IndexSteps {
-  for (let from: ChunkId = 0; isWanted(); ) {
+  for (let from: ChunkId = 0; isWanted();) {
     const last = (await index.list(from, Number.MAX_SAFE_INTEGER, recordsPerStep)).at(-1)
     if (last === undefined) return
     await index.compact(from, last + 1)

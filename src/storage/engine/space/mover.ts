@@ -241,7 +241,7 @@ export class Mover {
     const extent = held.sequence
     const unmet = (): boolean => !this.#pass.over() && ledger.liveBytes(extent) > ledger.pinnedBytes(extent)
     let unknown = false
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       if (!(await this.#pass.allow(pageRecords * recordBytes))) return
       const page = await index.records(from, pageRecords)
       for (const { id, record } of page) {

@@ -131,7 +131,7 @@ export class Wiper {
   /** The index has copies of small chunks, which LevelDB keeps in its log and tables after their delete. */
   async #compactIndex(pass: WipePass): Promise<void> {
     const { index, space, checkpointer } = this.#disk.parts
-    for (let from = 0; from < Number.MAX_SAFE_INTEGER; ) {
+    for (let from = 0; from < Number.MAX_SAFE_INTEGER;) {
       await space.refresh()
       // A failed write would make the index refuse all others.
       if (space.freeBytes < Math.min(indexRoomBytes, index.tableBytes) + index.unflushedBytes)
@@ -162,7 +162,7 @@ export class Wiper {
       pace: (bytes) => wait(this.#throttle.take(bytes / this.#disk.ratePart(), this.#nowMs(), true)),
       until: async (holds, limitMs) => {
         await wait(0)
-        for (const endMs = this.#nowMs() + limitMs; !holds() && this.#nowMs() < endMs; ) await wait(pollMs)
+        for (const endMs = this.#nowMs() + limitMs; !holds() && this.#nowMs() < endMs;) await wait(pollMs)
         return holds()
       },
     }

@@ -29,7 +29,7 @@ function* windowsOf({ starts, ends }: DeadRanges): Generator<Window> {
   let window: Window | undefined
   for (const [i, first] of starts.entries()) {
     const end = ends[i] ?? first
-    for (let from = first; from < end; ) {
+    for (let from = first; from < end;) {
       const sector = from - (from % sectorBytes)
       if (window !== undefined && sector >= window.start + windowBytes) {
         yield window

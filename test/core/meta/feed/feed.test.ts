@@ -1,7 +1,7 @@
 /** The change feed in the state machine: what is recorded, how it is read, and how it is trimmed. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { formatCursor, parseCursor } from '../../../../src/core/meta/feed/cursor.ts'
 import { ensureFeed } from '../../../../src/core/meta/feed/enable.ts'
 import { feedBacklog, feedEnd, type FeedQuery, readFeed } from '../../../../src/core/meta/feed/read.ts'
@@ -276,10 +276,10 @@ describe('meta state: change feed', () => {
     return kind === 'delete' ? others : held
   }
 
-  it('reproduces the bucket when it is replayed, in pages of any size', () => {
+  it('reproduces the bucket when it is replayed, in pages of any size', async () => {
     const key = fc.constantFrom('a', 'b', 'c')
     const steps = fc.array(fc.tuple(fc.nat(9), key, key, fc.nat(20)), { maxLength: 50, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.integer({ min: 1, max: 4 }), (all, limit) => {
         reset()
         let held: Held[] = []

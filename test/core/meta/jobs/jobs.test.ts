@@ -1,7 +1,7 @@
 /** Jobs in the state machine: leases, note totals and lag. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type LagFacts, lagOf } from '../../../../src/core/meta/jobs/lag.ts'
 import { mustJob, readJobState, readJobTable } from '../../../../src/core/meta/jobs/read.ts'
 import { type Command, encodeCommand } from '../../../../src/core/meta/schema/commands.ts'
@@ -53,13 +53,13 @@ describe('meta state: jobs', () => {
     world.refused(create, 'QUOTA_EXCEEDED')
   })
 
-  it('accepts saves only from the latest grant, and grants only a free or expired lease', () => {
+  it('accepts saves only from the latest grant, and grants only a free or expired lease', async () => {
     const step = fc.record({
       action: fc.constantFrom('acquire', 'acquire', 'save', 'save', 'release', 'recover'),
       holder: fc.constantFrom('a', 'b', 'c'),
       afterMs: fc.constantFrom(0, 1, 4000, jobLimits.leaseMs - 1, jobLimits.leaseMs),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         const world = withJob()
         const generations = new Map<string, number>()
@@ -107,12 +107,12 @@ describe('meta state: jobs', () => {
     expect(first).to.include({ generation: jobOf(world).lease.generation })
   })
 
-  it('keeps the totals equal to the stored notes, and leaves no record after a removal', () => {
+  it('keeps the totals equal to the stored notes, and leaves no record after a removal', async () => {
     const keys = ['a', 'a/b', 'b', 'c']
     const one = fc.tuple(fc.constantFrom(...keys), fc.nat(1000), fc.constantFrom(...noteKinds))
     const notes = fc.array(one.map((fields) => note(...fields)))
     const clear = fc.option(fc.constantFrom(...noteKinds), { freq: 2 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.record({ addNotes: notes, removeNotes: notes, clear })), (steps) => {
         const world = withJob()
         const generation = acquire(world, 'a')

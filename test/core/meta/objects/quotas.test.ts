@@ -1,7 +1,7 @@
 /** Quotas: no commit takes a bucket or the cluster above its quota, and removals are always allowed. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Operation } from '../../../../src/core/meta/schema/commands.ts'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import { dryRunCommit } from '../../../../src/core/meta/objects/commit.ts'
@@ -153,8 +153,8 @@ const quotaStep = fc.oneof(
 )
 
 describe('quotas against a model', () => {
-  it('match the model in commits, pre-checks and totals', () => {
-    fc.assert(
+  it('match the model in commits, pre-checks and totals', async () => {
+    await fc.assert(
       fc.property(fc.array(quotaStep, { maxLength: 40, size: 'max' }), (steps) => {
         const store = new Store()
         let objects = new Map<string, number>()

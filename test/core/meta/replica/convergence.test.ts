@@ -1,7 +1,7 @@
 /** Two state machines exchange imports in random orders, with repeats and stale copies, and must converge. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { findVersion } from '../../../../src/core/meta/objects/versions.ts'
 import { stampsOf, withoutReleased } from '../../../../src/model/replication/stamps.ts'
 import { checkInvariants } from '../invariants.ts'
@@ -37,7 +37,7 @@ function deliver(to: Site, seen: Seen | undefined, pick: number): void {
 }
 
 describe('two paired buckets', () => {
-  it('converge two-way on every version that either side wrote, in any order of imports', () => {
+  it('converge two-way on every version that either side wrote, in any order of imports', async () => {
     const kinds = steps('put', 'delete', 'tag', 'retain', 'deliver', 'deliver', 'tick')
     const property = fc.property(kinds, fc.array(small, { minLength: 20 }), (all, picks) => {
       const sites = ([0, 1] as const).map((side) =>
@@ -77,10 +77,10 @@ describe('two paired buckets', () => {
       expect(allOf(sites[0])).to.have.length(written)
       expect(allOf(sites[0])).to.deep.equal(allOf(sites[1]))
     })
-    fc.assert(property, { numRuns: 25 })
+    await fc.assert(property, { numRuns: 25 })
   })
 
-  it('converge on each field, keep a hold that no release has seen, and from version 5 no other', () => {
+  it('converge on each field, keep a hold that no release has seen, and from version 5 no other', async () => {
     const kinds = steps('tag', 'hold', 'release', 'retain', 'deliver', 'deliver', 'tick')
     const version = fc.constantFrom(4, 5, 5)
     const property = fc.property(kinds, fc.tuple(version, version), (all, versions) => {
@@ -133,10 +133,10 @@ describe('two paired buckets', () => {
     const lateHold = (['hold', 'release', 'deliver', 'release'] as const).map((kind, at) => {
       return { kind, side: Number(at % 3 > 0), key: 'a', pick: 1 }
     })
-    fc.assert(property, { numRuns: 60, examples: [[lateHold, [5, 5]]] })
+    await fc.assert(property, { numRuns: 60, examples: [[lateHold, [5, 5]]] })
   })
 
-  it('converge one-way while versioning is switched and versions are removed', () => {
+  it('converge one-way while versioning is switched and versions are removed', async () => {
     const kinds = steps('put', 'put', 'delete', 'remove', 'switch', 'deliver', 'deliver')
     const property = fc.property(kinds, fc.array(small, { minLength: 20 }), (all, picks) => {
       const source = Site.with({ versioning: 'Suspended' })
@@ -165,6 +165,6 @@ describe('two paired buckets', () => {
       checkInvariants(replica.world)
       expect(allOf(replica)).to.deep.equal(allOf(source))
     })
-    fc.assert(property, { numRuns: 25 })
+    await fc.assert(property, { numRuns: 25 })
   })
 })

@@ -1,7 +1,7 @@
 /** Imports of versions that keep the id and the age that another store gave them. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { findVersion, versionIdAt } from '../../../../src/core/meta/objects/versions.ts'
 import type { ImportOrigin } from '../../../../src/core/meta/schema/attributes.ts'
 import { checkInvariants } from '../invariants.ts'
@@ -79,9 +79,9 @@ describe('imports with foreign version ids', () => {
     expect(site.contents('cat')).to.deep.equal([3, 1])
   })
 
-  it('dates each replacement by the next version, in any order of arrival', () => {
+  it('dates each replacement by the next version, in any order of arrival', async () => {
     const orders = fc.shuffledSubarray([1, 2, 3, 4], { minLength: 4 })
-    fc.assert(
+    await fc.assert(
       fc.property(orders, (order) => {
         site = replica()
         for (const n of order) {
@@ -102,9 +102,9 @@ describe('imports with foreign version ids', () => {
     expect(site.refusal(site.updating('cat', uuid(1), { tags: {} }))).to.equal('INVALID_ARGUMENT')
   })
 
-  it('follows a source that writes and deletes within one second', () => {
+  it('follows a source that writes and deletes within one second', async () => {
     const step = fc.record({ kind: fc.constantFrom('put', 'put', 'marker', 'delete', 'pass'), pick: fc.nat(99) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 10, maxLength: 40 }), (steps) => {
         site = replica()
         /** Oldest first. */

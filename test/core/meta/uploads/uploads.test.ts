@@ -1,7 +1,7 @@
 /** Multipart uploads in the state machine: references, quotas and the size of entries. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import { uploadKeys } from '../../../../src/core/meta/schema/upload-records.ts'
 import { completionKeptMs } from '../../../../src/core/meta/uploads/completions.ts'
@@ -180,8 +180,8 @@ describe('multipart uploads in random order', () => {
     maxLength: 60,
   })
 
-  it('keeps references and totals exact, and leaves no record behind', () => {
-    fc.assert(
+  it('keeps references and totals exact, and leaves no record behind', async () => {
+    await fc.assert(
       fc.property(steps, (list) => {
         const uploader = new Uploader()
         const { world } = uploader

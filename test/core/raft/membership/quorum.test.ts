@@ -1,7 +1,7 @@
 /** Majorities: the committed index and the outcome of a vote equal brute force, also for joint configurations. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { majorityOf, quorumIndex, voteOutcome, voterGroups } from '../../../../src/core/raft/membership/quorum.ts'
 import { type ClusterConfig, memberRoles } from '../../../../src/core/raft/types.ts'
 import { memberOf } from '../network.ts'
@@ -25,8 +25,8 @@ function decides(config: ClusterConfig, holds: (id: string) => boolean): boolean
 }
 
 describe('raft quorum', () => {
-  it('the committed index equals brute force for any configuration (scenario 35)', () => {
-    fc.assert(
+  it('the committed index equals brute force for any configuration (scenario 35)', async () => {
+    await fc.assert(
       fc.property(configs, fc.array(fc.nat(8), { minLength: 7, maxLength: 7 }), (config, matches) => {
         const matchOf = (id: string): number => matches[ids.indexOf(id)] ?? 0
         let brute = 0
@@ -37,9 +37,9 @@ describe('raft quorum', () => {
     )
   })
 
-  it('a vote is won or lost exactly when no further answer can change it', () => {
+  it('a vote is won or lost exactly when no further answer can change it', async () => {
     const answers = fc.array(fc.constantFrom(true, false, undefined), { minLength: 7, maxLength: 7 })
-    fc.assert(
+    await fc.assert(
       fc.property(configs, answers, (config, votes) => {
         const voteOf = (id: string): boolean | undefined => votes[ids.indexOf(id)]
         const given = new Map(ids.flatMap((id) => (voteOf(id) === undefined ? [] : [[id, voteOf(id) === true]])))

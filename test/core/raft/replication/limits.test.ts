@@ -1,7 +1,7 @@
 /** Limits on what a node accepts and keeps in memory, and the range of election timeouts. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Progress } from '../../../../src/core/raft/replication/progress.ts'
 import { type Entry, entryBytes } from '../../../../src/core/raft/types.ts'
 import { EntryWindow } from '../../../../src/core/raft/log/window.ts'
@@ -101,9 +101,9 @@ describe('raft limits', () => {
     expect(new Set(sessions).size).to.equal(3 * 32)
   })
 
-  it('the in-memory window matches a plain list under any pushes, truncations and drops (scenario 37)', () => {
+  it('the in-memory window matches a plain list under any pushes, truncations and drops (scenario 37)', async () => {
     const step = fc.record({ kind: fc.constantFrom('push', 'truncate', 'drop', 'evict', 'pass'), by: fc.nat(40) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const window = new EntryWindow([], 0, 3000)
         let first = 1

@@ -2,7 +2,7 @@
 
 import { crc32 } from 'node:zlib'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { crc64 } from 'hash-wasm'
 import { crc32c } from '../../../../src/base/crc32c.ts'
 import { combineCrcs, type CrcAlgorithm } from '../../../../src/core/s3/multipart/crc-combine.ts'
@@ -20,7 +20,7 @@ describe('combined CRCs', () => {
     it(`equal the ${algorithm} of the concatenation`, async () => {
       const lengths = fc.array(fc.oneof(fc.nat(3), fc.nat(70_000), fc.constant(65_536)), { maxLength: 5 })
       await fc.assert(
-        fc.asyncProperty(lengths, async (list) => {
+        fc.property(lengths, async (list) => {
           const parts = list.map((length, i) => content(i + 1, length))
           const pieces = []
           for (const part of parts)

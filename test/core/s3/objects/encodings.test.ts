@@ -2,7 +2,7 @@
 
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { aclXml, cannedAcl, grantsOfHeaders, grantsOfXml } from '../../../../src/core/s3/objects/acl.ts'
 import { parseCopySource } from '../../../../src/core/s3/objects/copy-source.ts'
 import { deleteListOf } from '../../../../src/core/s3/objects/delete-list.ts'
@@ -39,10 +39,10 @@ const anyText = fc.oneof(printable, fc.string({ unit: 'binary' }), fc.string({ u
 const xml = (markup: string, root: string): XmlElement => parseXml(Buffer.from(markup), root)
 
 describe('S3 metadata', () => {
-  it('returns the bytes of any header value, UTF-8 or not', () => {
+  it('returns the bytes of any header value, UTF-8 or not', async () => {
     const byte = fc.integer({ min: 0x20, max: 0xff }).filter((one) => one !== 0x7f)
     const bytes = fc.array(byte).map((all) => String.fromCharCode(...all))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(bytes, printable.map(asHeader)), (value) => {
         expect(headerOfText(textOfHeader(value))).to.equal(value)
       }),
@@ -51,8 +51,8 @@ describe('S3 metadata', () => {
     expect(textOfHeader(asHeader('Zoë 😀'))).to.equal('Zoë 😀')
   })
 
-  it('makes only valid headers from whatever a native client stored', () => {
-    fc.assert(
+  it('makes only valid headers from whatever a native client stored', async () => {
+    await fc.assert(
       fc.property(anyText, fc.dictionary(anyText, anyText), (contentType, metadata) => {
         const headers = describingHeaders({ contentType, metadata, headers: { expires: contentType } })
         for (const [name, value] of Object.entries(headers)) {
@@ -83,8 +83,8 @@ describe('S3 metadata', () => {
 })
 
 describe('S3 keys', () => {
-  it('encodes a listed key so that URL decoders and form decoders both restore it', () => {
-    fc.assert(
+  it('encodes a listed key so that URL decoders and form decoders both restore it', async () => {
+    await fc.assert(
       fc.property(anyText, (key) => {
         const encoded = keyEncoder('url')(key)
         expect(encoded).to.match(/^[\w./*~%-]*$/)
@@ -94,8 +94,8 @@ describe('S3 keys', () => {
     expect(keyEncoder('url')('a b+c/d')).to.equal('a%20b%2Bc/d')
   })
 
-  it('makes URL-safe continuation tokens, and refuses others', () => {
-    fc.assert(
+  it('makes URL-safe continuation tokens, and refuses others', async () => {
+    await fc.assert(
       fc.property(anyText, (key) => {
         expect(continuationToken(key)).to.match(/^\w+$/)
         expect(keyOfToken(continuationToken(key))).to.equal(key)
@@ -115,8 +115,8 @@ describe('S3 keys', () => {
     expect(limits).to.deep.equal([1000, 0, 1000, ...Array(3).fill('InvalidArgument')])
   })
 
-  it('splits the version id off a copy source before decoding it once', () => {
-    fc.assert(
+  it('splits the version id off a copy source before decoding it once', async () => {
+    await fc.assert(
       fc.property(printable, fc.constantFrom('', '/'), fc.constantFrom(undefined, 'null'), (key, slash, versionId) => {
         const header = `${slash}bucket/${encodeURIComponent(key)}${versionId ? `?versionId=${versionId}` : ''}`
         expect(parseCopySource(header)).to.deep.equal({ bucket: 'bucket', key, versionId })
@@ -150,8 +150,8 @@ describe('S3 tags, ACLs and locks', () => {
   const ann = { name: 'ann', number: 1 }
   const bob = { name: 'bob', number: 2 }
 
-  it('reads back tags from XML and from the header', () => {
-    fc.assert(
+  it('reads back tags from XML and from the header', async () => {
+    await fc.assert(
       fc.property(fc.dictionary(printable, printable, { minKeys: 1, maxKeys: 10 }), (tags) => {
         expect(Object.entries(tagsOfXml(xml(taggingXml(tags).markup, 'Tagging')))).to.have.deep.members(
           Object.entries(tags),
@@ -180,12 +180,12 @@ describe('S3 tags, ACLs and locks', () => {
     }
   })
 
-  it('reads back the ACLs that it writes', () => {
+  it('reads back the ACLs that it writes', async () => {
     const grant = fc.record({
       grantee: fc.constantFrom(ann, bob, ...aclGroups),
       permission: fc.constantFrom(...aclPermissions),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(grant), (acl) => {
         const { owner, grants } = grantsOfXml(xml(aclXml(ann, acl).markup, 'AccessControlPolicy'))
         expect(owner).to.equal('ann')
@@ -225,8 +225,8 @@ describe('S3 tags, ACLs and locks', () => {
     expect(refused).to.deep.equal(Array(3).fill('InvalidArgument'))
   })
 
-  it('throws nothing but S3 errors for any header value', () => {
-    fc.assert(
+  it('throws nothing but S3 errors for any header value', async () => {
+    await fc.assert(
       fc.property(anyText, (text) => {
         const value = asHeader(text)
         outcomeOf(() => tagsOfHeader(value))

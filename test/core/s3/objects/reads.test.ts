@@ -1,7 +1,7 @@
 /** The ranges and conditions of S3 reads. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { failedCondition, parseHttpDate, rangeApplies } from '../../../../src/core/s3/objects/conditions.ts'
 import { selectCopyRange, selectRange } from '../../../../src/core/s3/objects/range.ts'
 import { outcomeOf } from './kit.ts'
@@ -13,9 +13,9 @@ const rangeText = fc
   .map((pieces) => `bytes=${pieces.join('')}`)
 
 describe('S3 ranges', () => {
-  it('selects the bytes that slicing an array selects', () => {
+  it('selects the bytes that slicing an array selects', async () => {
     const end = fc.option(fc.nat(24), { nil: undefined })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 20 }), end, end, (size, from, to) => {
         const all = Array.from({ length: size }, (_, at) => at)
         const outcome = outcomeOf(() => selectRange(`bytes=${from ?? ''}-${to ?? ''}`, size))
@@ -28,8 +28,8 @@ describe('S3 ranges', () => {
     )
   })
 
-  it('never selects a byte outside the object, whatever the header', () => {
-    fc.assert(
+  it('never selects a byte outside the object, whatever the header', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(rangeText, fc.string()),
         fc.nat(30),
@@ -62,8 +62,8 @@ describe('S3 read conditions', () => {
   const version = { s3Etag: 'abc', modifiedMs: Date.UTC(2030, 0, 2, 3, 4, 5, 678) }
   const dateAt = (seconds: number): string => new Date(version.modifiedMs + seconds * 1000).toUTCString()
 
-  it('reads every date that it would send, and no other text as a date', () => {
-    fc.assert(
+  it('reads every date that it would send, and no other text as a date', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 2 ** 33 }), (seconds) => {
         expect(parseHttpDate(new Date(seconds * 1000).toUTCString())).to.equal(seconds * 1000)
       }),
@@ -74,7 +74,7 @@ describe('S3 read conditions', () => {
     }
   })
 
-  it('lets an ETag condition replace its date condition, and compares dates in whole seconds', () => {
+  it('lets an ETag condition replace its date condition, and compares dates in whole seconds', async () => {
     const etags = new Map([
       ['"abc"', true],
       ['abc', true],
@@ -85,7 +85,7 @@ describe('S3 read conditions', () => {
     ])
     const etag = fc.constantFrom(undefined, ...etags.keys())
     const seconds = fc.constantFrom(undefined, -1, 0, 1)
-    fc.assert(
+    await fc.assert(
       fc.property(
         etag,
         etag,

@@ -46,7 +46,7 @@ class Trash {
 
   async empty(entryMs: number): Promise<void> {
     this.garbage.start()
-    for (let idle = 0; idle < 5; ) {
+    for (let idle = 0; idle < 5;) {
       await turn()
       const proposed = this.#proposed
       this.#proposed = []

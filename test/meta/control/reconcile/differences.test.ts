@@ -1,7 +1,7 @@
 /** Compares the digest-based differences between a disk and the metadata with a check of every id. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { leaseSpan } from '../../../../src/model/ids.ts'
 import { differences } from '../../../../src/meta/control/reconcile/differences.ts'
 import type { Orders } from '../../../../src/meta/control/nodes/orders.ts'
@@ -50,7 +50,7 @@ describe('controllers: where a disk and the metadata differ', () => {
   it('names every span in which they do, and none in which they do not', async () => {
     const states = fc.constantFrom<State>('current', 'current', 'current', 'missing', 'deleting')
     await fc.assert(
-      fc.asyncProperty(fc.uniqueArray(anId), fc.array(fc.tuple(anId, states)), async (held, entries) => {
+      fc.property(fc.uniqueArray(anId), fc.array(fc.tuple(anId, states)), async (held, entries) => {
         const known = new Map(entries)
         const found = await ranges(held, known)
         const listed = (id: number): boolean => found.some(({ from, to }) => id >= from && id < to)

@@ -1,7 +1,7 @@
 /** Reconciliation through the kept digest trees: it finds every difference, and costs what changed. */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encode, type Schema } from '../../../../src/base/schema.ts'
 import { leafIds, spanOf } from '../../../../src/core/chunk/digest-tree.ts'
 import type { ReplicaRecord } from '../../../../src/core/meta/schema/records.ts'
@@ -87,7 +87,7 @@ describe('comparing digest trees', () => {
       selector: (one) => one.id,
       maxLength: 20,
     })
-    const property = fc.asyncProperty(disk, fc.oneof(fc.constant(0), id), async (replicas, cursor) => {
+    const property = fc.property(disk, fc.oneof(fc.constant(0), id), async (replicas, cursor) => {
       const { ranges } = await compare(replicas, { cursor })
       const wrong = replicas.filter((one) => one.state !== 'deleting' && one.isHeld !== (one.state === 'current'))
       const leaves = wrong.map((one) => spanOf(one.id, 0)).filter((leaf) => leaf >= spanOf(cursor, 0))

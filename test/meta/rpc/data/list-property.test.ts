@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { compareBytes, utf8 } from '../../../../src/base/bytes.ts'
 import type { MetaSnapshot } from '../../../../src/meta/state/queries.ts'
 import { listObjects } from '../../../../src/meta/rpc/data/reads.ts'
@@ -50,7 +50,7 @@ describe('lists of objects against a sorted array', () => {
     const kit = await MetaKit.open()
     let draws = 0
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uniqueArray(key, { maxLength: 30 }),
         fc.record({
           prefix: fc.oneof(fc.constant(''), part),

@@ -101,7 +101,7 @@ export class VersionKit {
   /** All pages of a listing of versions. */
   async versions(query: holdfast.v1.ListVersionsRequest.$Properties = {}): Promise<Entry[]> {
     const all: Entry[] = []
-    for (let from = {}; ; ) {
+    for (let from = {}; ;) {
       const page = await this.meta.call(meta.listVersions, { bucket, ...query, ...from })
       all.push(...(page.entries as Entry[]))
       if (page.next === '') return all

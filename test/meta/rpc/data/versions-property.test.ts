@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'chai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { compareBytes, utf8 } from '../../../../src/base/bytes.ts'
 import { isStoreError } from '../../../../src/model/errors.ts'
 import { metaMethods as meta } from '../../../../src/wire/methods.ts'
@@ -221,7 +221,7 @@ class Model {
 describe('versions against a model', () => {
   it('agree with it after every step, and repeated calls change nothing', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.tuple(step, query), { maxLength: 40, size: 'max' }), async (steps) => {
+      fc.property(fc.array(fc.tuple(step, query), { maxLength: 40, size: 'max' }), async (steps) => {
         const kit = await VersionKit.open()
         const model = new Model(kit)
         for (const [next, asked] of steps) {

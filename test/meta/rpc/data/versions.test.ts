@@ -220,7 +220,7 @@ describe('meta service: cluster version 3', () => {
         await kit.configure({ versioning })
         for (const key of ['a', 'a', 'b']) await kit.put(key)
       }
-      for (let from = { after: '', afterVersionId: '' }, more = true; more; ) {
+      for (let from = { after: '', afterVersionId: '' }, more = true; more;) {
         const page = await kit.meta.call(meta.listVersions, { bucket, limit: 1, ...from })
         await kit.remove(page.entries)
         from = { after: page.next, afterVersionId: page.nextVersionId }

@@ -29,7 +29,7 @@ async function expectExact(disk: DiskEngine, without: number[] = []): Promise<vo
   const [kept, listed] = [new DigestTree(), new DigestTree()]
   for (const id of (await disk.list(0, Number.MAX_SAFE_INTEGER, 1e6)).ids) if (!without.includes(id)) listed.add(id)
   for (const level of digestLevels) {
-    for (let from = 0; from < spansEnd(level); ) {
+    for (let from = 0; from < spansEnd(level);) {
       const page = await disk.digests({ level, from, to: spansEnd(level) }, without)
       if (page === undefined) throw new Error('the digests are void')
       for (const [span, digest] of page.digests) kept.level(level).set(span, digest)

@@ -285,7 +285,7 @@ describe('scrub', () => {
     const { world, disk, findings } = await filled()
     const [small, damaged, rotten] = [await placeOf(disk, world, 4), indexKeys.chunk(5), await placeOf(disk, world, 6)]
     world.extents.othersBytes = world.extents.capacityBytes
-    for (let id = 1001; (await codeOf(put(disk, id, content(id, 16_000)))) === 'none'; ) id++
+    for (let id = 1001; (await codeOf(put(disk, id, content(id, 16_000)))) === 'none';) id++
     world.extents.flip(small.extent, small.at)
     world.kv.tamper('index', damaged, (value) => {
       value[30] = (value[30] ?? 0) ^ 1

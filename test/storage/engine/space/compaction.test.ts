@@ -436,7 +436,7 @@ function rotten(world: DiskWorld, id: number): boolean {
   const bytes = Buffer.from(content(id, large).buffer)
   return [...world.extents.files.values()].some(({ current }) => {
     const whole = Buffer.from(current.buffer)
-    for (let at = -1; (at = whole.indexOf(bytes.subarray(64, 128), at + 1)) >= 64; )
+    for (let at = -1; (at = whole.indexOf(bytes.subarray(64, 128), at + 1)) >= 64;)
       if (whole[at - 54] !== bytes[10]) return true
     return false
   })

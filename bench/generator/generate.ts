@@ -77,12 +77,10 @@ export async function generate(machines: readonly MachineFiles[], objects: numbe
     machines: machines.map(({ disks }) => disks.map((path) => plannedDisk(kv, path))),
   }
   const program = [join(import.meta.dirname, 'disk-program.js'), JSON.stringify(plan)]
+  const { sumInto } = await createXxHasher()
   const child = spawn(process.execPath, program, { stdio: ['ignore', 'pipe', 'inherit'] })
   stopAtEnd(() => endProcess(child, 'SIGKILL'))
-  const [, { index, term }] = await Promise.all([
-    outputOf(child),
-    writeState(kv, plan, (await createXxHasher()).sumInto),
-  ])
+  const [, { index, term }] = await Promise.all([outputOf(child), writeState(kv, plan, sumInto)])
   await settled(statePathOf(source))
   await kv.close()
   for (const machine of machines) {

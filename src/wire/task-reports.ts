@@ -65,8 +65,10 @@ export function reportTasks(env: ReportEnv, send: (tasks: TaskReport[]) => Promi
       // A leader of an older release does not know the call.
       if (!isStoreError(error) || error.retryable || delayMs === refusedMs) task?.failed(error)
     }
+    // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
     if (!isCancelled) timer = env.clock.after(delayMs, () => void report())
   }
+  // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
   if (task !== undefined) timer = env.clock.after(firstReportMs, () => void report())
   return {
     cancel: () => {

@@ -44,6 +44,7 @@ async function soak(settings: Settings, out: string | undefined): Promise<number
   const sites = new Sites(root, interrupt.signal)
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => interrupt.abort())
   // A request may wait for minutes. Stopping the machines ends it.
+  // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
   interrupt.signal.addEventListener('abort', () => void sites.stop())
   say(`seed ${settings.seed}, ${settings.runMs / 60_000} minutes, logs in ${root}`)
   let hasPassed = false

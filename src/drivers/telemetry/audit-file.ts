@@ -70,6 +70,7 @@ export class AuditFile implements AuditSink {
     const line = this.#line(fields)
     this.#queue.push(line)
     this.#queueLength += line.length
+    // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
     this.#timer ??= this.#clock.after(batchMs, () => void this.flush())
   }
 

@@ -292,6 +292,7 @@ export class Attachments implements Exports {
       }
       shared.reported = failure.code
       task.failed(failure)
+      // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
       shared.retry = setTimeout(() => void this.#detachIfUnused(shared), this.#limits.detachRetryMs)
       return failure
     }

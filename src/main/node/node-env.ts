@@ -27,6 +27,7 @@ export async function createSecuredEnv(setup: SecuritySetup & SecurityOptions): 
   const tasks = new TaskRegistry(clock)
   const security = await openSecurity({ clock, log, tasks }, setup)
   // Without a certificate there is nothing to reload, and SIGHUP ends the process.
+  // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
   if (security.server !== undefined && setup.sharesProcess !== true) process.on('SIGHUP', () => void security.reload())
   const role = setup.kind === 'storage' ? 'storage' : 'meta'
   const env = await createNodeEnv({ role, fields, tasks, clientSecurity: security.client })

@@ -93,6 +93,7 @@ export async function followJobs(
       if (list !== undefined && !signal.aborted) await archiving.run(() => followArchives(list)).catch(() => undefined)
     })
   // The archiver uses the member's certificate, so it must not outlast the member until the next poll ends.
+  // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
   archiver.watch?.(() => void updateArchiver())
   for (let after: number | undefined; !signal.aborted;) {
     const startMs = performance.now()

@@ -70,6 +70,7 @@ export async function countRun(
     timer.cancel()
     return files.remove(shortRunsFile).catch(() => undefined)
   }
+  // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
   const timer = clock.after(shortRunMs, () => void end())
   return end
 }

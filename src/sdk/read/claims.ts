@@ -85,6 +85,7 @@ export class ReadClaims {
   }
 
   #schedule(): void {
+    // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
     if (!this.#isClosed) this.#timer ??= this.#env.clock.after(checkMs, () => void this.#check())
   }
 

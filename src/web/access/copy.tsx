@@ -36,6 +36,7 @@ export function CopyButton({ text, what }: { readonly text: string; readonly wha
   const onClick = async ({ currentTarget }: { readonly currentTarget: HTMLElement }): Promise<void> =>
     setResult((await copy(text, currentTarget)) ? 'Copied' : 'Not copied')
   return (
+    // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
     <button type="button" aria-label={`${result ?? 'Copy'} ${what}`} onClick={(event) => void onClick(event)}>
       {result ?? 'Copy'}
     </button>

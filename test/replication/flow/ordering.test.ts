@@ -34,6 +34,7 @@ describe('the key queue of a replication flow', () => {
     const queue = new KeyQueue()
     let finish = (): void => undefined
     await queue.add('slow', () => new Promise((resolve) => (finish = resolve)))
+    // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
     await new Promise<void>((resolve) => void queue.add('other', async () => resolve()))
     for (let i = 1; i < queuedMax; i++) await queue.add('slow', async () => undefined)
     let isQueued = false

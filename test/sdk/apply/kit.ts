@@ -37,13 +37,15 @@ export function onSite(test: (site: Site) => Promise<void>, { metas = 1, storage
     const gateway = cluster.client({ tls: true, node: identityOf('gateway', 'g1') })
     const login: Site['login'] = (accessKeyId, secretAccessKey = environment.ALICE_SECRET) =>
       cluster.client({ tls: true, credentials: { accessKeyId, secretAccessKey } })
-    const state = async (): Promise<unknown> =>
-      Promise.all([
+    const state = async (): Promise<unknown> => {
+      const listed = await buckets.list()
+      return Promise.all([
         ...[access.users, access.groups, access.policies, access.roles, admin.quotas].map((one) => one.list()),
-        ...(await buckets.list()).map(({ name }) => buckets.get(name)),
+        ...listed.map(({ name }) => buckets.get(name)),
         usage.limits(),
         gateway.access.gateway.accessEpoch(),
       ])
+    }
     const credentials = { accessKeyId: 'root-key', secretAccessKey: environment.ALICE_SECRET }
     await cluster.run(access.users.add('root', { credentials, policies: ['admin'] }))
     await cluster.run(test({ cluster, store: login('root-key'), login, state }))

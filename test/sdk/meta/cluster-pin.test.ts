@@ -78,6 +78,7 @@ describe('a list of meta nodes', () => {
       const peer = listen(path, control)
       if (!held || peer === undefined) return peer
       held = false
+      // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
       return { onGone: peer.onGone, onBytes: (bytes) => void release.then(() => peer.onBytes(bytes)) }
     })
     const error = await failureOf(open('meta:7400', 'other:7400').buckets.create('photos'))

@@ -97,6 +97,7 @@ describe('a put across a link', () => {
     await site.cluster.run(users.add('leaver'))
     site.once(
       ({ putData }) => putData,
+      // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
       () => void users.remove('leaver'),
     )
     await expectPut(site, 1)

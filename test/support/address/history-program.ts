@@ -50,4 +50,5 @@ async function finish(): Promise<HistoryResult> {
   return { faults: [failed, violations, undecided].flat(), writes: gateways.map((one) => clients.writesOf(one)) }
 }
 
+// oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
 process.once('message', () => void finish().then((result) => process.send!(result)))

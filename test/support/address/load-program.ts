@@ -68,4 +68,5 @@ async function obey(command: LoadCommand): Promise<void> {
   process.send!(command === 'stop' ? await load.stop() : {})
 }
 
+// oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
 process.on('message', (command: LoadCommand) => void obey(command))

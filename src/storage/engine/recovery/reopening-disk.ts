@@ -66,6 +66,7 @@ class ReopeningDisk implements DiskEngine {
 
   #schedule(disk: Disk, delayMs: number): void {
     if (this.#closed || this.#timer !== undefined || disk.bytesToReopen === undefined) return
+    // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
     this.#timer = this.#deps.clock.after(delayMs, () => void this.#attempt(disk))
   }
 

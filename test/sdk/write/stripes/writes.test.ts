@@ -130,6 +130,7 @@ describe('a put to a bucket whose policy has no delay', () => {
   it(
     'stores replicas if the policy ends before the commit, and gives up its parity at once',
     onCoded({}, async (cluster) => {
+      // oxlint-disable-next-line typescript/no-floating-promises -- nothing awaits this callback
       const { result } = await putDuring(cluster, 18, () => void cluster.setPolicy('off'))
       expect([result.durable, await cluster.stripes()]).to.eql([3, []])
       // The lease is still open then.

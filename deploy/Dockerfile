@@ -4,7 +4,7 @@
 # All have the same label, so that intermediate images can be removed:
 #   docker image prune --filter label=org.opencontainers.image.title=holdfast
 
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 LABEL org.opencontainers.image.title=holdfast
 WORKDIR /src
 COPY package.json package-lock.json .npmrc tsconfig.json ./
@@ -15,13 +15,13 @@ COPY tools tools
 # The tests and benchmarks are not in the image; the compiler only needs the folders to be there.
 RUN mkdir -p test bench && npm run build
 
-FROM node:24-bookworm-slim AS packages
+FROM node:26-bookworm-slim AS packages
 LABEL org.opencontainers.image.title=holdfast
 WORKDIR /src
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --ignore-scripts
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 LABEL org.opencontainers.image.title=holdfast
 ENV NODE_ENV=production
 WORKDIR /opt/holdfast

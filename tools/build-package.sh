@@ -7,7 +7,7 @@ usage='usage: tools/build-package.sh [options]
   --compression LEVEL   best (default), fast or none
   --version X.Y.Z[+N]   default: that of package.json
   --maintainer TEXT     "NAME <ADDRESS>" for the .deb
-  --node DIR            another Node.js 24 to put into the package'
+  --node DIR            another Node.js 26 to put into the package'
 
 fail() { echo "package: $1" >&2; exit 1; }
 refuse() { printf 'package: %s\n%s\n' "$1" "$usage" >&2; exit 2; }
@@ -42,19 +42,19 @@ while [ "$left" -gt 0 ]; do
 done
 cd "$(dirname "$0")/.."
 
-# Debian's npm only downloads. Its Node.js is too old to build or run Holdfast.
-install_npm() {
-  advice='Run "apt update && apt install --no-install-recommends npm ca-certificates" as root, and start again.'
+# Installs the package $1, and the others given with it.
+install_missing() {
+  advice="Run \"apt update && apt install --no-install-recommends $*\" as root, and start again."
   as_root=
   if [ "$(id -u)" != 0 ]; then
-    has sudo || fail "npm is missing. $advice"
+    has sudo || fail "$1 is missing. $advice"
     as_root=sudo
   fi
-  echo 'npm is missing, so apt installs it to download Node.js 24.' >&2
+  echo "$1 is missing, so apt installs it." >&2
   # In a terminal, apt lists the packages and asks.
   if [ -t 0 ]; then yes=; else yes=-y; fi
-  $as_root apt-get -q update >&2 && $as_root apt-get -q $yes install --no-install-recommends npm ca-certificates >&2 ||
-    fail "npm is missing, and apt did not install it. $advice"
+  $as_root apt-get -q update >&2 && $as_root apt-get -q $yes install --no-install-recommends "$@" >&2 ||
+    fail "$1 is missing, and apt did not install it. $advice"
 }
 
 trap '[ $? = 0 ] || echo "package: stopped at the step \"$current\"" >&2' EXIT
@@ -65,11 +65,13 @@ own=$(dpkg --print-architecture)
 case $own in amd64 | arm64) ;; *) fail "this machine is $own: build on amd64 or arm64" ;; esac
 [ -w . ] || fail "the build writes into $PWD, and this user may not"
 [ "${architecture:-$own}" = "$own" ] || sh tools/package/emulate.sh "$architecture" true
-has npm || install_npm
+# Debian's npm only downloads. Its Node.js is too old to build or run Holdfast.
+has npm || install_missing npm ca-certificates
 
-step 2 'Downloading Node.js 24 and its npm, and verifying their checksums'
+step 2 'Downloading Node.js 26 and its npm, and verifying their checksums'
 node=$(sh tools/package/pinned.sh "$own")
 npm=$(sh tools/package/pinned.sh npm)
+case $("$node/bin/node" --version 2>&1) in *libatomic.so*) install_missing libatomic1 ;; esac
 # npm looks for the machine's settings beside its Node.js.
 npm_config_globalconfig=$(npm config get globalconfig)
 mkdir -p .build/path

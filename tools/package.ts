@@ -13,7 +13,7 @@ import { assemble, finish, releaseVersion } from './package/tree.ts'
 
 const usage = `usage: npm run package -- [options]
   --arch NAME           amd64 or arm64; default: that of this machine
-  --node DIR            Node.js 24: an unpacked download of nodejs.org, or an
+  --node DIR            Node.js 26: an unpacked download of nodejs.org, or an
                         environment of conda-forge; default: a pinned download
   --out DIR             default: .build/packages
   --compression LEVEL   best (default), fast or none

@@ -3,16 +3,16 @@
 # See "Before a release" in docs/TESTING.md.
 set -euo pipefail
 
-all=(packages fixture checksums full-20 test-22 long soak)
-usage="usage: tools/release.sh [--node20 DIR] [--node22 DIR] [--node24 DIR] [--minutes N] [--list] [STEP...]
+all=(packages fixture checksums full-20 test-22 test-24 long soak)
+usage="usage: tools/release.sh [--node20 DIR] [--node22 DIR] [--node24 DIR] [--node26 DIR] [--minutes N] [--list] [STEP...]
   STEP          ${all[*]}
                 default: those that have not passed for this version, or that a later commit concerns
-  --nodeNN DIR  the directory with bin/node of that version; every step needs 24
+  --nodeNN DIR  the directory with bin/node of that version; every step needs 26
   --minutes N   start no step, and no part of the long tests, that would end later
   --list        print the state of each step, and run nothing
 The exit code is 1 if a step failed, and 3 if the time ran out first."
 # Estimates for two cores. The long tests take what is left.
-declare -A minutes_of=([packages]=10 [fixture]=3 [checksums]=0 [full-20]=30 [test-22]=8 [long]=1 [soak]=70)
+declare -A minutes_of=([packages]=10 [fixture]=3 [checksums]=0 [full-20]=30 [test-22]=8 [test-24]=8 [long]=1 [soak]=70)
 unfinished=3
 
 refuse() {
@@ -26,7 +26,7 @@ list=false
 minutes=
 while [ $# -gt 0 ]; do
   case $1 in
-  --node2[024])
+  --node2[0246])
     [[ "$("${2-}/bin/node" --version 2>&1)" == "v${1#--node}."* && $# -gt 1 ]] || refuse "$1 needs a directory with that Node.js"
     nodes[${1#--node}]=$(realpath "$2")
     shift
@@ -58,7 +58,7 @@ has_passed() {
   local passed used
   [ -e "$logs/$1.passed" ] && passed=$(<"$logs/$1.passed") || return
   case $1 in
-  full-20 | test-22) used=(. ':!test/long' ':!test/passes.jsonl' ':!*.md') ;;
+  full-20 | test-2[24]) used=(. ':!test/long' ':!test/passes.jsonl' ':!*.md') ;;
   soak) used=(bin src proto package.json package-lock.json test/soak test/support ':!src/sim') ;;
   long) used=(. ':!test/passes.jsonl') ;;
   *) [ "$passed" = "$commit" ]; return ;;
@@ -105,7 +105,7 @@ run_step() {
     sha256sum holdfast* >SHA256SUMS
     ;;
   full-20) PATH=${nodes[20]}/bin:$PATH npm run -s test:full ;;
-  test-22) PATH=${nodes[22]}/bin:$PATH npm -s test ;;
+  test-2[24]) PATH=${nodes[${1#*-}]}/bin:$PATH npm -s test ;;
   long) npm run -s test:release -- --passes "$logs/passes.jsonl" ${minutes:+--minutes "$2"} ;;
   soak) npm run -s soak -- --minutes 60 --out "$logs/soak.json" ;;
   esac
@@ -122,9 +122,9 @@ fi
 # Everything that can be refused is refused before the first hour is spent.
 [ -z "$(git status --porcelain)" ] || refuse 'the checkout has changes that are not committed'
 grep -qE "^## ${version//./\\.}( |$)" CHANGELOG.md || refuse "CHANGELOG.md has no section for $version"
-[ -n "${nodes[24]-}" ] || refuse '--node24 is missing'
+[ -n "${nodes[26]-}" ] || refuse '--node26 is missing'
 for step in "${steps[@]}"; do
-  [[ $step != *-2[02] || -n ${nodes[${step#*-}]-} ]] || refuse "--node${step#*-} is missing"
+  [[ $step != *-2[024] || -n ${nodes[${step#*-}]-} ]] || refuse "--node${step#*-} is missing"
   [[ $step != long && $step != soak || $(id -u) == 0 ]] || refuse "the step $step needs root"
 done
 
@@ -133,7 +133,7 @@ trap 'rm -rf "$clone"' EXIT
 trap 'exit 130' INT
 git clone --quiet . "$clone"
 mkdir -p "$out" "$logs"
-export PATH=${nodes[24]}/bin:$PATH TEST_NODE_DIRECTORY=${nodes[24]}
+export PATH=${nodes[26]}/bin:$PATH TEST_NODE_DIRECTORY=${nodes[26]}
 
 failed=false
 is_left=false

@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       # Tests make namespaces and mounts. An overlay cannot have its files on the container's own overlay.
       options: --privileged --init --volume /tmp
     steps:

@@ -26,22 +26,22 @@ describe('an old Node.js', () => {
   ]) {
     it(`is refused in one line by: ${script}`, () => {
       const { status, stdout, stderr } = runOn('20.18.3', script)
-      expect(stderr).to.match(/^Holdfast needs Node\.js 20\.19 or newer, and this is 20\.18\.3\. .*\n$/)
+      expect(stderr).to.match(/^Holdfast needs Node\.js 26 or newer, and this is 20\.18\.3\. .*\n$/)
       expect({ status, stdout }).to.deep.equal({ status: 1, stdout: '' })
     })
   }
 
   it('is an error that a user of the SDK can catch', () => {
     const { status, stdout } = runOn('18.20.4', `node -e "import('holdfast').catch((e) => console.log(e.message))"`)
-    expect(stdout).to.include('needs Node.js 20.19')
+    expect(stdout).to.include('needs Node.js 26')
     expect(status).to.equal(0)
   })
 
-  it('is one below the version in package.json, or one without zlib.crc32', () => {
+  it('is one on which no earlier release ran', () => {
     const { engines } = JSON.parse(readFileSync('package.json', 'utf8')) as { engines: { node: string } }
-    const oldest = `${engines.node.replace('>=', '')}.0`
-    const versions = ['18.20.4', '20.9.0', oldest, '21.7.3', '22.1.0', '22.2.0', '24.0.0']
+    const required = `${engines.node.replace('>=', '')}.0.0`
+    const versions = ['18.20.4', '20.9.0', '20.19.0', '21.7.3', '22.1.0', '22.2.0', '24.0.0', required]
     const accepted = versions.filter((one) => runOn(one, 'node <src/main/launch/node-version.ts').status === 0)
-    expect(accepted).to.deep.equal([oldest, '22.2.0', '24.0.0'])
+    expect(accepted).to.deep.equal(['20.19.0', '22.2.0', '24.0.0', '26.0.0'])
   })
 })

@@ -21,7 +21,7 @@ describe('the parts of a package', () => {
     expect(() => relocated(Buffer.from('OPENSSLDIR: "/n/ssl"\0'))).to.throw('a longer path')
   })
 
-  it('refuses a directory without Node.js 24', () => {
+  it('refuses a directory without Node.js 26', () => {
     expect(() => copyRuntime(at(), at('copy'))).to.throw('has no bin/node')
     put(at('bin/node'), '#!/bin/sh\necho v22.1.0', 0o755)
     expect(() => copyRuntime(at(), at('copy'))).to.throw('has Node.js v22.1.0')

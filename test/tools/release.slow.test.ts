@@ -18,7 +18,7 @@ case $* in *"$FAILING"*) exit "$CODE" ;; esac`
 
 describe('the release script', () => {
   const at = temporaryDirectory()
-  const majors = [20, 22, 24]
+  const majors = [20, 22, 24, 26]
   const shell = (script: string): string => execFileSync('sh', ['-ec', script], { cwd: at('repo'), encoding: 'utf8' })
   const commit = (): string => shell('git add .; git -c user.name=t -c user.email=t@test.invalid commit -qm x')
 
@@ -58,7 +58,11 @@ describe('the release script', () => {
   it('runs every step, and then only what has not passed', () => {
     const first = release([], 'test:release')
     expect(first.status, first.stderr).to.equal(1)
-    expect(first.calls.match(/^v\d+.* test(:full)?$/gm)).to.deep.equal(['v20.0.0 run -s test:full', 'v22.0.0 -s test'])
+    expect(first.calls.match(/^v\d+.* test(:full)?$/gm)).to.deep.equal([
+      'v20.0.0 run -s test:full',
+      'v22.0.0 -s test',
+      'v24.0.0 -s test',
+    ])
     expect(first.calls).to.match(/test:release -- --passes .*\/releases\/1\.2\.3\/passes\.jsonl\n/)
     expect(first.calls.match(/(?<=package -- --arch )\w+/g)).to.deep.equal(['amd64', 'arm64'])
     expect(first.stdout).to.include('long: failed').and.include('soak: passed')
@@ -81,9 +85,9 @@ describe('the release script', () => {
     }
     const files = ['packages', 'fixture', 'checksums']
     expect(dueAfter('test/long/fix.ts')).to.deep.equal([...files, 'long'])
-    expect(dueAfter('test/core/fix.ts')).to.deep.equal([...files, 'full-20', 'test-22', 'long'])
-    expect(dueAfter('src/fix.ts')).to.have.length(7)
-    expect(dueAfter('package.json', '{\n  "version": "1.2.4",\n  "private": true\n}')).to.have.length(7)
+    expect(dueAfter('test/core/fix.ts')).to.deep.equal([...files, 'full-20', 'test-22', 'test-24', 'long'])
+    expect(dueAfter('src/fix.ts')).to.have.length(8)
+    expect(dueAfter('package.json', '{\n  "version": "1.2.4",\n  "private": true\n}')).to.have.length(8)
   })
 
   it('starts no step that would end too late, and does not report success while parts are left', () => {

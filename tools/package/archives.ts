@@ -47,7 +47,7 @@ Version: ${release.version}
 Architecture: ${release.architecture}
 Maintainer: ${maintainer}
 Installed-Size: ${sizeKiB(root)}
-Depends: libc6 (>= ${neededGlibc(release.tree)}), libgcc-s1, libstdc++6, iproute2, passwd
+Depends: libc6 (>= ${neededGlibc(release.tree)}), libatomic1, libgcc-s1, libstdc++6, iproute2, passwd
 Recommends: keepalived, nftables, smartmontools
 Section: net
 Priority: optional

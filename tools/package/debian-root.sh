@@ -4,5 +4,5 @@
 # The machines have no network, so it includes what the package depends on and recommends.
 # In a mount namespace, an interrupted run leaves no /proc or /sys mounted in the directory.
 exec unshare --mount debootstrap --variant=minbase \
-  --include=systemd,systemd-sysv,dbus,iproute2,sudo,ca-certificates,curl,procps,adduser,keepalived,nftables,smartmontools \
+  --include=systemd,systemd-sysv,dbus,libatomic1,iproute2,sudo,ca-certificates,curl,procps,adduser,keepalived,nftables,smartmontools \
   bookworm "${1:?name a new directory}" http://deb.debian.org/debian

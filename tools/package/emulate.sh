@@ -14,11 +14,11 @@ loader=$QEMU_LD_PREFIX/lib/$loader
 
 refuse() {
   echo "package: this machine cannot run programs for $architecture." \
-    "Run: sudo apt install qemu-user-binfmt libc6-$architecture-cross libstdc++6-$architecture-cross" >&2
+    "Run: sudo apt install qemu-user-binfmt libc6-$architecture-cross libstdc++6-$architecture-cross libatomic1-$architecture-cross" >&2
   exit 1
 }
 
-[ -e "$loader" ] && [ -e "$QEMU_LD_PREFIX/lib/libstdc++.so.6" ] || refuse
+[ -e "$loader" ] && [ -e "$QEMU_LD_PREFIX/lib/libstdc++.so.6" ] && [ -e "$QEMU_LD_PREFIX/lib/libatomic.so.1" ] || refuse
 if "$loader" --version >/dev/null 2>&1; then exec "$@"; fi
 
 qemu=$(command -v "qemu-$cpu") || refuse

@@ -6,8 +6,8 @@ import { dirname, join, resolve } from 'node:path'
 import { type Architecture, commandOn, cpus, ownArchitecture } from './architecture.ts'
 import { filesBelow, put } from './files.ts'
 
-/** Those of glibc and GCC, which every supported system has. */
-const systemLibrary = /^lib(c|m|dl|rt|pthread|stdc\+\+|gcc_s)\.so/
+/** Those of glibc and GCC, on which the package depends. */
+const systemLibrary = /^lib(c|m|dl|rt|pthread|stdc\+\+|gcc_s|atomic)\.so/
 
 /** The libraries that `directory`/bin/node loads from `directory`/lib. Throws if it needs any other uncommon one. */
 function ownLibraries(directory: string, architecture: Architecture): string[] {
@@ -91,7 +91,7 @@ export function copyRuntime(named: string, target: string, architecture: Archite
   if (!existsSync(join(named, 'bin/node'))) throw new Error(`${named} has no bin/node`)
   const directory = realpathSync(named)
   const version = evaluate(directory, architecture, 'process.version')
-  if (!version.startsWith('v24.')) throw new Error(`${named} has Node.js ${version}, and the package needs 24`)
+  if (!version.startsWith('v26.')) throw new Error(`${named} has Node.js ${version}, and the package needs 26`)
   const cpu = evaluate(directory, architecture, 'process.arch')
   if (cpu !== cpus[architecture])
     throw new Error(`${named} has Node.js for ${cpu}, and the package is for ${architecture}`)

@@ -16,7 +16,7 @@ import { requires } from '../../support/requires.ts'
 
 const debianRoot = process.env['TEST_DEBIAN_ROOT'] ?? '/nonexistent'
 const needs = { namespaces: hasNamespaces(), TEST_DEBIAN_ROOT: existsSync(`${debianRoot}/usr/bin/sudo`) }
-const refusal = /^Holdfast needs Node\.js 20\.19 or newer, and this is 18\./
+const refusal = /^Holdfast needs Node\.js 26 or newer, and this is 18\./
 
 /** The mounts and the processes end with each script. */
 const enter = `
@@ -62,7 +62,7 @@ requires(needs).describe('the build on a bare Debian 12', function (this: Mocha.
       git ls-files -z --cached --others --exclude-standard | tar -cf "$0/upper/host/source.tar" --null --ignore-failed-read -T -`
     execFileSync('sh', ['-ec', prepare, folder])
     const setUp = `
-      useradd --create-home builder; rm -f /var/lib/apt/lists/*_*
+      useradd --create-home builder; dpkg --remove libatomic1; rm -f /var/lib/apt/lists/*_*
       echo 'builder ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/builder
       echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/tests`
     await run(setUp, 'root')

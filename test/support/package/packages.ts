@@ -9,7 +9,7 @@ import { linkTree, put } from '../../../tools/package/files.ts'
 import { assemble, finish, releaseVersion } from '../../../tools/package/tree.ts'
 import type { Requirement } from '../requires.ts'
 
-/** Node.js 24, as `npm run package` takes it. */
+/** Node.js 26, as `npm run package` takes it. */
 export const nodeDirectory: string = process.env['TEST_NODE_DIRECTORY'] ?? ''
 export const packageNeeds: readonly Requirement[] = ['dpkg-deb', { TEST_NODE_DIRECTORY: nodeDirectory !== '' }]
 

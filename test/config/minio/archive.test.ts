@@ -1,5 +1,6 @@
 /** Reading the archive of MinIO's users, also when it is damaged or too large. */
 
+import { randomBytes } from 'node:crypto'
 import { expect } from 'chai'
 import { parseMinioArchive, readMinioArchive } from '../../../src/config/minio/archive.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -44,11 +45,14 @@ describe("the archive of MinIO's users", () => {
   })
 
   it('refuses a file that declares too much, or less than it holds', () => {
+    // Deflate packs at most 1032 bytes into one, so only a file of this size can hold 65 MiB.
+    const packedBytes = 70_000
     for (const [size, cause] of [
-      [2 ** 31, /unpacks to over 64 MiB/],
+      [2 ** 31, /no complete zip file/],
+      [65 * 2 ** 20, /unpacks to over 64 MiB/],
       [10, /users.json has a wrong checksum/],
     ] as const) {
-      const zip = zipOf({ users })
+      const zip = zipOf({ users: randomBytes(packedBytes) })
       zip.writeUInt32LE(size, zip.lastIndexOf('iam-assets/users.json') - 22)
       expect(() => parseMinioArchive(zip)).to.throw(cause)
     }

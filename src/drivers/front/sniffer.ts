@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { type Hello, readHello, startsLane } from '../lane/frames.ts'
+import { readBuffered } from '../net/read-buffered.ts'
 
 export type Protocol = { readonly name: 'tls' | 'http1' | 'http2' | 'invalid' } | ({ readonly name: 'lane' } & Hello)
 
@@ -25,7 +26,7 @@ export function protocolOf(bytes: Buffer): Protocol | undefined {
 export function sniff(socket: Socket, found: (protocol: Protocol, bytes: Buffer) => void): void {
   let seen: Buffer = Buffer.alloc(0)
   const read = (): void => {
-    const more = socket.read() as Buffer | null
+    const more = readBuffered(socket)
     if (more === null) return // its end, or nothing yet
     seen = Buffer.concat([seen, more])
     const protocol = protocolOf(seen)

@@ -10,6 +10,7 @@ import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebBody } from '../../ports/web.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
+import { readBuffered } from '../net/read-buffered.ts'
 import { closeAfterDelivery, watchReader } from '../net/reader-watch.ts'
 
 /** A longer body is sent with back-pressure. */
@@ -165,7 +166,7 @@ async function* readBody(
       if (request.readableAborted) {
         throw new StoreError('CANCELLED', 'the HTTP client disconnected before the end of its request')
       }
-      const piece = arriving === undefined ? (request.read() as Buffer | null) : arriving.take()
+      const piece = arriving === undefined ? readBuffered(request) : arriving.take()
       leftBytes -= piece?.length ?? 0
       if (piece) yield piece
       else if (request.complete && request.readableLength === 0) return

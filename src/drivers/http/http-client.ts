@@ -4,6 +4,7 @@ import type { ClientRequest, IncomingMessage } from 'node:http'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { HttpHeaders, HttpResponse, OpenHttpClient } from '../../ports/http/client.ts'
+import { readBuffered } from '../net/read-buffered.ts'
 import { failureOf, HttpRoute } from './http-route.ts'
 
 /** A server that refuses a large body closes the connection, and its reason is lost unless the body waits. */
@@ -33,7 +34,7 @@ async function* bodyOf(message: IncomingMessage, cause: () => StoreError | undef
   try {
     // A small body has usually arrived with its headers, and needs no stream iterator.
     if (message.complete && !message.destroyed) {
-      const whole = message.read() as Buffer | null
+      const whole = readBuffered(message)
       message.resume()
       if (whole !== null) yield whole
     } else yield* message as AsyncIterable<Buffer>

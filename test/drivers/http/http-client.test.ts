@@ -47,6 +47,21 @@ describe('the HTTP client', () => {
     expect(connections).to.equal(1)
   })
 
+  it('returns all of a body that arrived in pieces before its first read', async () => {
+    let closed: Promise<unknown> | undefined
+    await serve(async ({ socket }, response) => {
+      closed = once(socket, 'close')
+      response.setHeader('connection', 'close').write('first, ')
+      await delay(20)
+      response.end('second')
+    })
+    const response = send()
+    await response
+    await closed
+    await delay(20)
+    expect((await bodyOf(response)).toString()).to.equal('first, second')
+  })
+
   it('fails for a body that is cut short, stalls or is aborted', async () => {
     await serve(({ url, socket }, response) => {
       response.writeHead(200, { 'content-length': 10 }).write('half', () => url === '/cut' && socket.destroy())

@@ -93,7 +93,9 @@ describe('http for browsers: streams and TLS', () => {
     socket.write(`${digits.map((digit) => `1\r\n${digit}\r\n`).join('')}0\r\n\r\n`)
     await until('the answer arrives', () => socket.answer.endsWith('done'))
     expect(pieces.join('')).to.equal(`-${digits.join('')}`)
-    expect(pieces.map(({ length }) => length)).to.deep.equal([1, 64, 36])
+    // The parser of Node.js 26 joins the chunks of one read itself.
+    const joinsChunks = Number.parseInt(process.versions.node, 10) >= 26
+    expect(pieces.map(({ length }) => length)).to.deep.equal(joinsChunks ? [1, 100] : [1, 64, 36])
   })
 
   it('discards the rest of a body whose reader has stopped, and serves the next request', async () => {

@@ -6,7 +6,7 @@
  * start meanwhile, and a running node causes LOCKED.
  */
 
-import { copyFile, mkdir, mkdtemp, open, readdir, rm, stat, symlink } from 'node:fs/promises'
+import { copyFile, mkdir, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -16,6 +16,7 @@ import { listExtents, withExtentPath } from './extent-names.ts'
 import { fileError, isFull, systemCode } from '../../model/disks/file-errors.ts'
 import { createLevelFactory } from '../leveldb/kv.ts'
 import { checkLevel, type LevelCheck } from '../leveldb/check.ts'
+import { openWithFinalizer } from './open-file.ts'
 
 function refuse(): Promise<never> {
   return Promise.reject(new StoreError('IO', 'the disk is open read-only'))
@@ -32,7 +33,7 @@ export function readExtentFiles(directory: string): ExtentFiles {
   }
   const openFile = async (number: number): Promise<ExtentFile> => {
     try {
-      const handle = await withExtentPath(directory, number, (path) => open(path, 'r'))
+      const handle = await withExtentPath(directory, number, (path) => openWithFinalizer(path, 'r'))
       const { size } = await handle.stat()
       const read = async (into: Uint8Array, offset: number): Promise<number> => {
         let at = 0

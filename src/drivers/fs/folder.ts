@@ -1,12 +1,13 @@
 /** The `Folder` port on a real directory. Only the owner can read what it creates. */
 
-import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { type FileHandle, mkdir, readdir, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileError, systemCode } from '../../model/disks/file-errors.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { FileReader, FileWriter, Folder, FolderEntry } from '../../ports/folder.ts'
 import { collectYoung } from '../system/collector.ts'
 import { changeNames, syncDirectory } from './files.ts'
+import { openWithFinalizer } from './open-file.ts'
 
 const uncollectedBytesMax = 4 * 1024 * 1024
 let uncollectedBytes = 0
@@ -48,7 +49,7 @@ async function list(path: string, isWanted?: (name: string) => boolean): Promise
 }
 
 async function openReader(file: string): Promise<FileReader> {
-  const handle = await open(file, 'r')
+  const handle = await openWithFinalizer(file, 'r')
   return {
     read: async (lengthMax) => {
       countBuffer(lengthMax)
@@ -70,7 +71,7 @@ async function syncNamed(handle: FileHandle, file: string): Promise<void> {
 async function createWriter(path: string, file: string): Promise<FileWriter> {
   await ignoring('EEXIST', mkdir(path, { mode: 0o700 }))
   await syncDirectory(dirname(path))
-  const handle = await open(file, 'w', 0o600)
+  const handle = await openWithFinalizer(file, 'w', 0o600)
   await syncDirectory(path).catch(async (error: unknown) => {
     await handle.close()
     throw error

@@ -7,7 +7,7 @@
  */
 
 import { constants } from 'node:fs'
-import { type FileHandle, open, readFile } from 'node:fs/promises'
+import { type FileHandle, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -17,6 +17,7 @@ import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory } from './aligned-memory.ts'
 import { withExtentPath } from './extent-names.ts'
 import { readAt } from './extents.ts'
+import { openWithFinalizer } from './open-file.ts'
 
 const sectorBytes = 4096
 const lateMs = 250
@@ -116,7 +117,7 @@ export class NodeLocalDisks implements LocalDisks {
     if (directory === undefined)
       throw new StoreError('NOT_FOUND', 'read a local extent: its disk is not a --local-disk')
     const flags = constants.O_RDONLY | (cold ? constants.O_DIRECT : 0)
-    const file = withExtentPath(directory, number, (path) => open(path, flags))
+    const file = withExtentPath(directory, number, (path) => openWithFinalizer(path, flags))
     if (this.#extents.size >= idleFilesMax) this.#closeIdle(0)
     const extent = { file, readers: 0, usedMs: this.#clock.monotonicMs() }
     this.#extents.set(key, extent)

@@ -4,11 +4,11 @@
  */
 
 import { write } from 'node:fs'
-import { open } from 'node:fs/promises'
 import type { NoteFile } from '../../ports/files.ts'
+import { openWithFinalizer } from './open-file.ts'
 
 export async function openNoteFile(path: string): Promise<NoteFile> {
-  const handle = await open(path, 'r+')
+  const handle = await openWithFinalizer(path, 'r+')
   const { fd } = handle
   let writes = 0
   let closed: Promise<void> | undefined

@@ -6,7 +6,7 @@
  */
 
 import { constants, createReadStream } from 'node:fs'
-import { type FileHandle, open, rename } from 'node:fs/promises'
+import { type FileHandle, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fromUtf8, utf8 } from '../../../base/bytes.ts'
@@ -18,6 +18,7 @@ import { scratchKeys } from '../../../export/scratch.ts'
 import { parsedObject } from '../../../model/archive/spec.ts'
 import { ownNames } from '../../../model/rescue/export-names.ts'
 import type { Kv } from '../../../ports/kv.ts'
+import { openWithFinalizer } from '../../../drivers/fs/open-file.ts'
 
 const batchLines = 2048
 const pieceChars = 256 * 1024
@@ -84,7 +85,7 @@ export class ObjectList {
   static async open(root: string, scratch: Kv): Promise<ObjectList> {
     const { O_APPEND, O_CREAT, O_NOFOLLOW, O_RDWR } = constants
     const path = join(root, ownNames.list)
-    const list = new ObjectList(root, scratch, await open(path, O_RDWR | O_APPEND | O_CREAT | O_NOFOLLOW))
+    const list = new ObjectList(root, scratch, await openWithFinalizer(path, O_RDWR | O_APPEND | O_CREAT | O_NOFOLLOW))
     let isTorn = false
     for await (const line of createInterface({ input: createReadStream(path), crlfDelay: Number.POSITIVE_INFINITY })) {
       const listed = parseLine(line)

@@ -64,7 +64,7 @@ def with_duckdb(bucket):
     )
     for name in ("a", "b"):
         db.execute(f"COPY (SELECT range AS n FROM range(100000)) TO 's3://{bucket}/{name}.parquet'")
-    assert db.sql(f"SELECT count(*), max(n) FROM 's3://{bucket}/*.parquet'").fetchone() == (200_000, 99_999)
+    assert db.sql(f"SELECT count(*), max(n) FROM 's3://{bucket}/*.parquet'").fetchall() == [(200_000, 99_999)]
 
 
 def with_deltalake(bucket):

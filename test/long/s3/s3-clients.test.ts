@@ -15,6 +15,7 @@ import { freePort, runCommand, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { useGateway } from '../../support/s3/gateway.ts'
 
+const python = process.env['TEST_BOTO3_PYTHON'] ?? 'python3'
 const pythonClients = resolve('test/foreign/s3_clients.py')
 const programs = ['aws', 'rclone', 'restic', 's5cmd', 'mc', 'tofu', 'docker-registry']
 const modules = ['boto3', 'pyarrow', 'duckdb', 'deltalake']
@@ -25,7 +26,7 @@ for (const name of programs) {
   if ((await runCommand('sh', ['-c', check])).code !== 0) missing.add(name)
 }
 for (const name of modules) {
-  if ((await runCommand('python3', ['-c', `import ${name}`])).code !== 0) missing.add(name)
+  if ((await runCommand(python, ['-c', `import ${name}`])).code !== 0) missing.add(name)
 }
 
 const kit = useGateway()
@@ -154,12 +155,12 @@ describe('long: S3 command-line clients', () => {
 describe('long: S3 libraries for Python', () => {
   for (const name of modules) {
     client(name, 'writes and reads back its data', async () => {
-      expect(await sh(`python3 "${pythonClients}" ${name} "$BUCKET"`)).to.match(/^ok$/m)
+      expect(await sh(`"${python}" "${pythonClients}" ${name} "$BUCKET"`)).to.match(/^ok$/m)
     })
   }
 
   client('boto3', 'does the same over HTTPS, where it sends trailers', async () => {
-    expect(await sh(`python3 "${pythonClients}" boto3 "$BUCKET"`, https)).to.match(/^ok$/m)
+    expect(await sh(`"${python}" "${pythonClients}" boto3 "$BUCKET"`, https)).to.match(/^ok$/m)
   })
 })
 

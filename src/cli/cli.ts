@@ -70,6 +70,8 @@ function usageError(error: CommanderError, { command, words, unknown }: Named): 
     words === 'backup ' ? `; ${metadataOnly.backup}` : words === 'restore ' ? `; ${metadataOnly.restore}` : ''
   const message = error.message
     .replace(/^error: /, '')
+    // An argument too many may be a secret.
+    .replace(/(^too many arguments.*? but got \d+): .*/s, '$1')
     .replace(/\n\(Did you mean (.*?)\)/s, ' (did you mean $1)')
     .replace(/'([^']{77})[^']{4,}'/g, "'$1...'")
     .trim()

@@ -92,6 +92,7 @@ describe('command line', () => {
       [['repair', 'pause', '--fro', '1h'], 'see "holdfast repair pause --help"'],
       [['ls', '--jsn'], 'did you mean --json?'],
       [['put', 'x'], "missing required argument 'target'"],
+      [['mb', 'photos', 'a-secret'], 'but got 2: see "holdfast mb --help"'],
       [['put', 'x', 'photos'], 'names no object'],
       [['put', 'x', 'photos/y', '--write', 'most'], '--write'],
       [['put', 'x', 'photos/y', '--replicas', '9'], '--replicas'],

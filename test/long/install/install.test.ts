@@ -144,13 +144,13 @@ describe('long: installing outside the checkout', () => {
 
   it('npm install from git gives a working command, console and SDK', async () => {
     const project = await newProject('from-git')
-    await run(project, 'npm', 'install', `git+file://${repository}`)
+    await run(project, 'npm', 'install', '--allow-git=root', `git+file://${repository}`)
     await expectWorking(join(project, 'node_modules/.bin/holdfast'), project, async () => await expectTypedSdk(project))
   })
 
   it('npm install -g from git works with --install-links, and without it works or names that flag', async () => {
     const prefix = join(directory, 'global-git')
-    const install = ['install', '--global', '--prefix', prefix, `git+file://${repository}`]
+    const install = ['install', '--global', '--prefix', prefix, '--allow-git=root', `git+file://${repository}`]
     await run(directory, 'npm', ...install).catch(async (error: unknown) => {
       expect(String(error)).to.contain('npm install -g --install-links')
       await run(directory, 'npm', ...install, '--install-links')

@@ -20,7 +20,7 @@ import { mutants } from './mutants/list.ts'
 import { type Mutant, mutate } from './mutants/mutant.ts'
 import { isInShard } from './suite/select/mutants.ts'
 import { parseSlice } from './suite/slices.ts'
-import { v8Flags } from './suite/v8-flags.ts'
+import { languageFlags, v8Flags } from './suite/v8-flags.ts'
 
 const build = resolve(import.meta.dirname, '..')
 const tablePath = resolve('test/sim/mutants.json')
@@ -62,7 +62,10 @@ const runMs = 240_000
 function run(args: readonly string[]): Promise<{ code: number | null; output: string }> {
   return new Promise((done) => {
     const limit = { timeout: runMs, killSignal: 'SIGKILL' } as const
-    const child = spawn(process.execPath, [...v8Flags, ...args], { stdio: ['ignore', 'pipe', 'inherit'], ...limit })
+    const child = spawn(process.execPath, [...languageFlags, ...v8Flags, ...args], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+      ...limit,
+    })
     let output = ''
     child.stdout.on('data', (piece: Buffer) => (output += piece.toString()))
     child.once('close', (code) => done({ code, output }))

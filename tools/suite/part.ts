@@ -1,7 +1,7 @@
 /** A part of the test suite, and the command lines of its kinds. */
 
 import type { Costs } from './costs.ts'
-import { compilerFlags, v8Flags } from './v8-flags.ts'
+import { compilerFlags, languageFlags, v8Flags } from './v8-flags.ts'
 
 /**
  * What a part may run beside. The groups run in this order, except for `background`, which runs all the time at low
@@ -41,7 +41,7 @@ const flagsByGroup: Partial<Record<Group, readonly string[]>> = {
 }
 
 function node(group: Group, ...args: readonly string[]): Part['command'] {
-  return [process.execPath, ...(flagsByGroup[group] ?? []), ...args]
+  return [process.execPath, ...languageFlags, ...(flagsByGroup[group] ?? []), ...args]
 }
 
 export function mocha(

@@ -6,6 +6,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { expect } from 'chai'
+import { languageFlags } from '../../tools/suite/v8-flags.ts'
 
 const mocha = createRequire(import.meta.url).resolve('mocha/bin/mocha.js')
 const hooks = resolve(import.meta.dirname, '../support/properties.js')
@@ -27,7 +28,7 @@ describe('a rejection that nobody handles', () => {
       writeFileSync(file, `it('lets go of ${name}', async () => { ${body} })\n`)
       return file
     })
-    const args = [mocha, '--no-config', '--require', hooks, '--parallel', '--jobs', '2', ...files]
+    const args = [...languageFlags, mocha, '--no-config', '--require', hooks, '--parallel', '--jobs', '2', ...files]
     const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
     expect(status, stdout).not.to.equal(0)
     for (const name of ['one', 'two', 'three']) {

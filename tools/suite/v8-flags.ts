@@ -20,7 +20,7 @@ const tierUpByMajor: Readonly<Record<number, string>> = {
 const tierUp = tierUpByMajor[Number.parseInt(process.versions.node, 10)]
 
 /** fast-check needs the iterator helpers, which Node 20 has only behind a flag. */
-export const languageFlags: readonly string[] = 'Iterator' in globalThis ? [] : ['--harmony-iterator-helpers']
+export const languageFlags: readonly string[] = process.version.startsWith('v20.') ? ['--harmony-iterator-helpers'] : []
 
 /** Tests put fakes, simulated ports and drivers behind one call site, so it sees more shapes than V8's default of four. */
 export const compilerFlags: readonly string[] = ['--max-valid-polymorphic-map-count=10', ...(tierUp ? [tierUp] : [])]

@@ -77,6 +77,8 @@ export function hiddenWrites(ledger: Ledger): string[] {
     const { site, key, version } = life
     const [latest, next] = ledger.present(site, key)
     if (next !== life || latest?.hides === undefined || version.isMarker || version.versionId === 'null') return []
+    // Its user has deleted it at the other site, and only a lock keeps it here.
+    if (ledger.atPeer(life)?.removedBy === 'user' && isLocked(ledger, version)) return []
     const isNewer = latest.hides.versionId < version.versionId
     return isNewer ? `an expiry hides the newer ${nameOf(life)}` : []
   })

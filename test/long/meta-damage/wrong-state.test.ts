@@ -130,6 +130,7 @@ describe('a wrong state on three machines', () => {
     for (const one of others) await one.start([...a.joinFlags(), ...often])
     await a.untilHealthy(3)
     await putMore(a, keys, 10)
+    await until('each machine has a backup', () => all().every((one) => backupsOf(one).length > 0))
   })
 
   it('replaces the member whose wrong record is older than all its backups', async () => {

@@ -49,11 +49,10 @@ describe('the HTTP client', () => {
 
   it('returns all of a body that arrived in pieces before its first read', async () => {
     let closed: Promise<unknown> | undefined
-    await serve(async ({ socket }, response) => {
+    await serve(({ socket }, response) => {
       closed = once(socket, 'close')
       response.setHeader('connection', 'close').write('first, ')
-      await delay(20)
-      response.end('second')
+      setTimeout(() => response.end('second'), 20)
     })
     const response = send()
     await response

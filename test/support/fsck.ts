@@ -14,6 +14,8 @@ export async function expectWhole(cluster: TestCluster, copies = 3): Promise<voi
     if (code === 5) throw new Error(stderr + stdout)
     const answer = JSON.parse(stdout) as Fsck
     if (answer.verdict === 'degraded') throw new Error(stdout)
+    // A deleted object's chunks count until they are collected, and that can happen before their replicas are read.
+    if (code === 0 && answer.verdict === 'whole' && answer.copiesRead < copies * answer.chunks) throw new Error(stdout)
     // A bad replica must fail the test now: it is repaired once found, and a retry would miss it.
     return { code, ...answer }
   })

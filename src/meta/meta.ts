@@ -230,6 +230,7 @@ class Node implements MetaNode {
       members,
       usage: this.#meter && new NativeCalls(this.#machine, this.#meter),
       clusterId: () => this.#replicator.clusterId(),
+      isLeader: () => this.#replicator.status().role === 'leader',
       waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
       served: (host) => this.#handover.served.add(host),
     })

@@ -139,6 +139,8 @@ export interface ErrorDetails {
   readonly versionId?: string
   /** UNAVAILABLE: this process lacks a resource to connect, such as file descriptors. The node is not at fault. */
   readonly isLocal?: boolean
+  /** UNAVAILABLE: the meta leader gave this answer, so the cause is not a lost majority. */
+  readonly isFromLeader?: boolean
   /** Trace id of the failed operation, as it appears in node logs. */
   readonly trace?: string
 }

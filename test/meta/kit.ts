@@ -267,7 +267,8 @@ export class MetaKit implements NetServer {
     }
     this.deps = { env, machine, replicator, control: this.control, minZones }
     const calls = createCalls(this.deps)
-    this.serve = (server) => serveMeta(server, calls, env, { clusterId: () => id(0xc1), waited: () => undefined })
+    const host = { clusterId: () => id(0xc1), isLeader: () => this.role === 'leader', waited: () => undefined }
+    this.serve = (server) => serveMeta(server, calls, env, host)
     this.service = this.serve(this)
   }
 

@@ -56,6 +56,7 @@ export interface MetaService {
 export interface ServeHost {
   /** Undefined until the node belongs to a cluster. */
   clusterId(): string | undefined
+  isLeader(): boolean
   /** A client was answered after it had spent `waitedMs` looking for the leader. */
   waited(waitedMs: number): void
   /** A client or gateway at this IP address was answered. */
@@ -289,7 +290,7 @@ function serveSession(
   const fail = (call: number, error: StoreError): void => {
     callers.mayLeave()
     if (error.code === 'NOT_FOUND') subscribe()
-    reply(call, 'error', errorDetail(error))
+    reply(call, 'error', errorDetail(error, host))
   }
   stream.onMessage((request) => {
     const { call, body } = request
@@ -337,7 +338,7 @@ function unknownCall(): StoreError {
   return new StoreError('INVALID_ARGUMENT', 'a session request without a known call: use proto/holdfast/v1/meta.proto')
 }
 
-function errorDetail(error: StoreError): holdfast.v1.ErrorDetail.$Properties {
+function errorDetail(error: StoreError, host: ServeHost): holdfast.v1.ErrorDetail.$Properties {
   return {
     code: error.code,
     // A lone surrogate, from a truncated name, would make the whole reply undecodable.
@@ -348,5 +349,6 @@ function errorDetail(error: StoreError): holdfast.v1.ErrorDetail.$Properties {
     suggestion: error.details.suggestion ?? '',
     reason: error.details.reason ?? '',
     versionId: error.details.versionId ?? '',
+    fromLeader: error.code === 'UNAVAILABLE' && host.isLeader(),
   }
 }

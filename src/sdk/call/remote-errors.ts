@@ -17,6 +17,7 @@ export function errorOfDetail(detail: holdfast.v1.ErrorDetail): StoreError {
       ...(detail.leader.length > 0 ? { leader: detail.leader } : {}),
       ...(detail.retryAfterMs > 0 ? { retryAfterMs: detail.retryAfterMs } : {}),
       ...(detail.suggestion === '' ? {} : { suggestion: detail.suggestion }),
+      ...(detail.fromLeader ? { isFromLeader: true } : {}),
       ...reasonDetails(detail),
     },
   })

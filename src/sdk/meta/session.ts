@@ -85,6 +85,18 @@ function asUnknown(error: StoreError): StoreError {
   return withOutcome(error, 'unknown')
 }
 
+/** Whether `error` says more than an earlier failure of the same call. */
+function supersedes(error: StoreError, earlier: StoreError, isSameNode: boolean): boolean {
+  if (earlier.details.isLocal === true) return false
+  // Between two attempts at the leader, the client passes members that redirect it or are down.
+  return earlier.details.isFromLeader !== true || isSameNode || !suggestsNoLeader(error)
+}
+
+function suggestsNoLeader({ code, details }: StoreError): boolean {
+  if (details.isLocal === true || details.isFromLeader === true) return false
+  return code === 'NOT_LEADER' || code === 'NO_QUORUM' || code === 'UNAVAILABLE'
+}
+
 /** The error message without the method and address that the transport prefixes. */
 function shortReason(error: StoreError): string {
   if (error.code === 'TIMEOUT') return 'no answer in time'
@@ -178,8 +190,9 @@ export class MetaClient implements MetaCaller {
     let queuedMs = 0
     let slowMs = 0
     let isRenewed = false
-    /** The last failure other than cancellation. A local resource error takes precedence over later remote errors. */
+    /** The failure that the call reports if it gives up, and the node at which it happened. */
     let last: StoreError | undefined
+    let lastAddress = ''
     let tls: TlsFailures | undefined
     /** A node that answered pings while an attempt timed out. */
     let busyAddress: string | undefined
@@ -210,7 +223,10 @@ export class MetaClient implements MetaCaller {
         if (error.outcome === 'unknown') unknown = true
         throw abortError()
       }
-      if (last?.details.isLocal !== true) last = error
+      if (last === undefined || supersedes(error, last, link.address === lastAddress)) {
+        last = error
+        lastAddress = link.address
+      }
       if (error.code === 'UNAUTHENTICATED') {
         if (!isRenewed && !link.hasOldCertificate) isRenewed = await this.#renewKey(options.signal, unknown)
         if (link.hasOldCertificate) continue
@@ -412,7 +428,7 @@ export class MetaClient implements MetaCaller {
         { cause: error, outcome },
       )
     }
-    if (error.code === 'NOT_LEADER' || error.code === 'NO_QUORUM' || error.code === 'UNAVAILABLE') {
+    if (suggestsNoLeader(error)) {
       const seconds = Math.max(1, Math.round(spentMs / 1000))
       if (error.code === 'UNAVAILABLE' && this.#running.monotonicMs() - this.#refusedMs > spentMs) {
         const message = `${kind}: no meta node answered within ${seconds} s (asked ${asked}; last: ${shortReason(error)}): check that they run and can be reached`

@@ -84,6 +84,7 @@ export class GuardKit {
     serveMeta(server, createCalls({ ...deps, meter }), env, {
       usage: new NativeCalls(machine, meter),
       clusterId: () => id(0xc1),
+      isLeader: () => true,
       waited: () => undefined,
       guard: this.guard,
     })

@@ -1,7 +1,7 @@
 /** Calls that share a Session stream over a real connection: a bad call does not affect the others. */
 
 import { expect } from 'chai'
-import { isStoreError } from '../../../src/model/errors.ts'
+import { isStoreError, StoreError } from '../../../src/model/errors.ts'
 import { limits } from '../../../src/model/limits.ts'
 import { type holdfast, v1 } from '../../../src/wire/messages.ts'
 import { metaMethods } from '../../../src/wire/methods.ts'
@@ -69,6 +69,19 @@ describe('a session that many calls share', () => {
   it('survives a request that is too large to send, or has too many entries', async () => {
     expect(await codeBeside({ openObject: { bucket: 'photos', key: tooLong } })).equal('INVALID_ARGUMENT')
     expect(await codeBeside(richCommit)).equal('INVALID_ARGUMENT')
+  })
+
+  it('says whether an answer UNAVAILABLE comes from the leader', async () => {
+    const session = await RawSession.open(address)
+    sessions.push(session)
+    kit.catchUp = () => Promise.reject(new StoreError('UNAVAILABLE', 'not ready'))
+    const answer = async () => (await session.call({ openObject: { bucket: 'photos', key: 'cat' } })).error
+    expect(await answer()).to.include({ code: 'UNAVAILABLE', fromLeader: true })
+    kit.catchUp = () => {
+      kit.control.leading = false
+      return Promise.reject(new StoreError('UNAVAILABLE', 'this node has lost its leadership'))
+    }
+    expect(await answer()).to.include({ code: 'UNAVAILABLE', fromLeader: false })
   })
 
   it('survives a request that the node cannot decode', async () => {

@@ -110,6 +110,7 @@ export class FakeMeta {
             retryAfterMs: details.retryAfterMs ?? 0,
             suggestion: details.suggestion ?? '',
             reason: details.reason ?? '',
+            fromLeader: details.isFromLeader === true,
           },
         }
       }

@@ -7,7 +7,7 @@ import { expect } from 'chai'
 import { mutants } from '../../tools/mutants/list.ts'
 import { readCosts } from '../../tools/suite/costs.ts'
 import { placedFiles, searchedParts } from '../../tools/suite/long-parts.ts'
-import { type Group, type Inputs, isIn, type Part } from '../../tools/suite/part.ts'
+import { type Group, type Inputs, isIn, type Part, swarmPart } from '../../tools/suite/part.ts'
 import { findTestFiles, leftOutLines, stages } from '../../tools/suite/parts.ts'
 import { summary } from '../../tools/suite/report.ts'
 import { type Result, runPart } from '../../tools/suite/run-part.ts'
@@ -165,17 +165,20 @@ describe('test runner: results', () => {
     )
   })
 
-  it('end a part at the limit, unless it runs in the background and still prints', async function () {
+  it('end a part at the limit, unless it runs in the background and still prints, or is a swarm', async function () {
     this.timeout(60_000)
     const limited = (name: string, group: Group, script: string): Promise<Result> =>
       runPart({ name, group, command: ['sh', '-c', script] }, join(directory, name), {}, 8000)
     const printing = 'for i in $(seq 24); do echo "1 runs passed"; sleep 0.5; done'
+    const swarm = swarmPart('quiet', 'background', [{ scenario: 'claims', from: 1, seeds: 1 }])
+    const printingLast: Part = { ...swarm, command: ['sh', '-c', 'sleep 12; echo "1 runs passed"'] }
     const results = await Promise.all([
+      runPart(printingLast, join(directory, 'swarm'), {}, 8000),
       limited('starved', 'background', printing),
       limited('silent', 'background', 'echo "1 runs passed"; exec sleep 50'),
       limited('foreground', 'real', printing),
     ])
-    expect(results.map(({ failed }) => failed)).to.eql([0, 1, 1])
+    expect(results.map(({ failed }) => failed)).to.eql([0, 0, 1, 1])
   })
 
   async function runTests(source: string, flags: string[] = [], shard = '1/1'): Promise<Result> {

@@ -18,6 +18,8 @@ export interface Part {
   readonly isCheck?: boolean
   /** A skipped test fails it. */
   readonly isRequired?: boolean
+  /** It ends each step that hangs, so the runner sets no limit for the whole. */
+  readonly hasOwnTimeout?: boolean
   /** The expected time of a part whose content differs from run to run. */
   readonly seconds?: number
   /** Printed after a failure. */
@@ -105,7 +107,8 @@ export function swarmPart(name: string, group: Group, swarms: readonly Swarm[]):
     ...(budgetSeconds === undefined ? [] : ['--budget', String(budgetSeconds)]),
     ...(scenario === 'plain' ? [] : ['--level', 'cluster', `--${scenario}`]),
   ])
-  return { name: `swarm/${name}`, group, command: node('background', 'dist/tools/sim.js', ...flags.slice(1)) }
+  const command = node('background', 'dist/tools/sim.js', ...flags.slice(1))
+  return { name: `swarm/${name}`, group, command, hasOwnTimeout: true }
 }
 
 /** Whether `name` is `place` or lies in that folder. */

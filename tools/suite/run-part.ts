@@ -43,13 +43,13 @@ export async function runPart(
   const file = await open(log, 'w')
   const child = spawn(program, args, { stdio: ['ignore', file.fd, file.fd], env: { ...process.env, ...env } })
   // The timeout option of spawn would keep its timer running when the program does not start.
-  const limit = setTimeout(() => child.kill(), limitMs)
+  const limit = part.hasOwnTimeout === true ? undefined : setTimeout(() => child.kill(), limitMs)
   const meter = new CpuMeter(child.pid ?? -1)
   let printedBytes = 0
   const sampler = setInterval(() => {
     meter.sample(readProcessTimes())
     const { size } = fstatSync(file.fd)
-    if (part.group === 'background' && size > printedBytes) limit.refresh()
+    if (part.group === 'background' && size > printedBytes) limit?.refresh()
     printedBytes = size
   }, cpuSampleMs)
   const failure = await once(child, 'exit').then(

@@ -284,7 +284,8 @@ function failures(): void {
     contentBytes = 0
     const again = await failureOf(copyVersion(link, name, { replace: 'never', isRetry: true }))
     expect([again.code, again.outcome, contentBytes]).to.deep.equal(['CONFLICT', 'definite', 0])
-    expect(refused.message).to.include(again.message)
+    // The state machine's reply stays as it was released, so its advice has no argument.
+    expect(refused.message).to.include(again.message.replace('verify BUCKET', 'verify'))
   })
 
   it('does not take a missing bucket for a removed version', async () => {

@@ -58,6 +58,8 @@ export function createEnrollmentCalls(deps: EnrollmentDeps, barrier: (caller: Ca
     listTokens: async (_request, _ticket, caller) => {
       requireLeader(deps)
       await barrier(caller)
+      // A restored leader answers reads before it has applied the entry that voids the tokens.
+      if (deps.replicator.clusterIncarnation() > (deps.machine.cluster()?.incarnation ?? 1)) return { tokens: [] }
       const tokens = readTokens(points.records).map((token) => ({
         ...token,
         state: isOrphaned(points, token, now()) ? 'revoked' : tokenState(token, now()),

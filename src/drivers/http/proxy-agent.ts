@@ -6,6 +6,7 @@ import { connect, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { withoutBrackets } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
+import { allowUnreadRecords } from '../net/new-tls-socket.ts'
 import { type HttpProxy, portOfUrl } from './proxy-variables.ts'
 
 const connectMs = 10_000
@@ -66,6 +67,7 @@ export class ProxyAgent extends Agent {
   async #open(socket: Socket, signal: AbortSignal): Promise<Socket> {
     const { hostname, protocol } = this.#target
     await once(socket, this.#proxy.isTls ? 'secureConnect' : 'connect', { signal })
+    if (this.#proxy.isTls) allowUnreadRecords(socket)
     if (protocol === 'http:') return socket
     const path = `${hostname}:${portOfUrl(this.#target)}`
     const headers = { ...this.#proxy.headers, host: path, connection: 'keep-alive' }
@@ -79,6 +81,6 @@ export class ProxyAgent extends Agent {
       'secureConnect',
       { signal },
     )
-    return secured
+    return allowUnreadRecords(secured)
   }
 }

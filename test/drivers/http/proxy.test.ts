@@ -4,6 +4,8 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, request, type RequestListener, type Server } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, connect, type Socket } from 'node:net'
+import { Transform } from 'node:stream'
+import tls from 'node:tls'
 import { expect } from 'chai'
 import { openHttpClient } from '../../../src/drivers/http/http-client.ts'
 import { openPoster } from '../../../src/drivers/http/http-poster.ts'
@@ -63,6 +65,8 @@ describe('requests through a proxy', () => {
   const ports = { http: 0, https: 0, proxy: 0 }
   let [proxied, arrived]: [string[], string[]] = [[], []]
   let ca: string
+  /** Sends the client the first bytes of the target's next TLS record at once. */
+  let beginRecord: () => void
 
   const clients = {
     async s3(origin: string, requests = 1): Promise<void> {
@@ -123,7 +127,21 @@ describe('requests through a proxy', () => {
       near.on('error', () => undefined)
       if (!admits(incoming)) return void near.end('HTTP/1.1 407 Who\r\n\r\n')
       near.write('HTTP/1.1 200 OK\r\n\r\n')
-      near.pipe(connect(ports.https, '127.0.0.1').on('error', () => near.destroy())).pipe(near)
+      let sentEarly = 0
+      beginRecord = () => {
+        const header = Buffer.of(0x17, 3, 3)
+        near.write(header)
+        sentEarly = header.length
+      }
+      const rest = new Transform({
+        transform(bytes: Buffer, _encoding, done) {
+          const unsent = bytes.subarray(sentEarly)
+          sentEarly = 0
+          done(null, unsent)
+        },
+      })
+      const far = connect(ports.https, '127.0.0.1').on('error', () => near.destroy())
+      near.pipe(far).pipe(rest).pipe(near)
     })
     ca = issued.ca
     proxied = []
@@ -144,6 +162,22 @@ describe('requests through a proxy', () => {
     await clients.s3('https://far.invalid', 3)
     expect(proxied).to.deep.equal(Array(5).fill('far.invalid:443'))
     expect(arrived).to.deep.equal(Array(7).fill('far.invalid/a//b'))
+  })
+
+  it("sends a request although a session ticket arrives while the target's certificate is checked", async () => {
+    const { checkServerIdentity } = tls
+    let checks = 0
+    tls.checkServerIdentity = (...args) => {
+      checks++
+      beginRecord()
+      return checkServerIdentity(...args)
+    }
+    try {
+      for (const client of Object.values(clients)) await client('https://far.invalid')
+    } finally {
+      tls.checkServerIdentity = checkServerIdentity
+    }
+    expect([checks, arrived.length]).to.deep.equal([4, 4])
   })
 
   it('forwards plain HTTP, except to an identity provider', async () => {

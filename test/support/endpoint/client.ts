@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { connect as connectTls } from 'node:tls'
+import { allowUnreadRecords } from '../../../src/drivers/net/new-tls-socket.ts'
 import type { Dial, Dialed } from './dial-program.ts'
 import type { Machine, Program } from './network.ts'
 
@@ -68,7 +69,7 @@ export class Client extends Agent {
     const { hostname: host, port } = this.#url
     const ca = this.#ca
     this.#dialer.dial(host, Number(port || 443)).then(
-      (socket) => connected(null, ca === undefined ? socket : connectTls({ socket, host, ca })),
+      (socket) => connected(null, ca === undefined ? socket : allowUnreadRecords(connectTls({ socket, host, ca }))),
       (error: Error) => connected(error, undefined as never),
     )
   }

@@ -8,6 +8,9 @@ import type { Gateway } from './load/gateway.ts'
 import { coldCodedBytes } from './load/s3-load.ts'
 import { eventually, type Server, type Sites } from './sites.ts'
 
+/** The share of the disks' replicas that fsck may leave unread, because failed puts wrote them and they have no record. */
+const strayShareMax = 0.02
+
 /** Waits until the rules have removed all that they must. The models notice if they remove more. */
 export function checkLifecycle(sites: Sites, gateway: Gateway, buckets: readonly CheckedBucket[]): Promise<void> {
   return eventually('the lifecycle rules have run', sites.signal, async () => {
@@ -51,9 +54,11 @@ export async function checkCluster(sites: Sites, servers: readonly Server[]): Pr
   await sites.untilHealthy(servers)
   const report = await sites.report<Fsck>('fsck --deep --timeout 120s', servers)
   const { verdict, chunks, copiesRead, copiesUnread } = report
-  const { stripes } = await sites.report<ErasureStatus>('erasure status', servers)
-  // A stripe has up to six members, with one replica each.
-  const leastCopies = chunks * servers.length - 6 * stripes * (servers.length - 1)
+  // What undo keeps gives up spare replicas on these small disks, so only the disks know how many there are.
+  const status = await sites.status(servers)
+  const held = status.nodes.flatMap(({ disks }) => disks).reduce((sum, disk) => sum + disk.chunks, 0)
+  const unreferenced = Math.max(0, status.chunks.total - chunks) * servers.length
+  const leastCopies = Math.max(chunks, (1 - strayShareMax) * held - unreferenced)
   if (verdict !== 'whole' || chunks === 0 || copiesUnread > 0 || copiesRead < leastCopies)
-    throw new Error(`fsck at ${servers[0]?.machine.name}: ${JSON.stringify(report)}`)
+    throw new Error(`fsck at ${servers[0]?.machine.name}: the disks hold ${held} replicas: ${JSON.stringify(report)}`)
 }

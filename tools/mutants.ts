@@ -58,10 +58,12 @@ const raftFiles = ['src/sim/world/seed.js', 'tools/raft-seeds.js']
 
 /** A longer run is considered hung, which counts as a detection. */
 const runMs = 240_000
+/** A mutant's run ends at its first failure, but the unmodified build must pass the whole file. */
+const wholeFileMs = 4 * runMs
 
-function run(args: readonly string[]): Promise<{ code: number | null; output: string }> {
+function run(args: readonly string[], limitMs: number = runMs): Promise<{ code: number | null; output: string }> {
   return new Promise((done) => {
-    const limit = { timeout: runMs, killSignal: 'SIGKILL' } as const
+    const limit = { timeout: limitMs, killSignal: 'SIGKILL' } as const
     const child = spawn(process.execPath, [...languageFlags, ...v8Flags, ...args], {
       stdio: ['ignore', 'pipe', 'inherit'],
       ...limit,
@@ -137,11 +139,16 @@ async function clusterFailure(
 }
 
 /** Runs a test file, or only the test `title` in it. */
-async function testFailure(directory: string, file: string, title?: string): Promise<Found | undefined> {
+async function testFailure(
+  directory: string,
+  file: string,
+  title?: string,
+  limitMs?: number,
+): Promise<Found | undefined> {
   // Skips bin/mocha.js, which would spawn a process for the Node options in .mocharc.json. Mutants have no source maps.
   const mocha = resolve('node_modules/mocha/lib/cli/cli.js')
   const only = title === undefined ? [] : ['--fgrep', title]
-  const { output, code } = await run([mocha, '--bail', ...only, join(directory, file)])
+  const { output, code } = await run([mocha, '--bail', ...only, join(directory, file)], limitMs)
   if (code === 0) return undefined
   // A missing or unloadable file fails no test, so it detects nothing.
   if (code !== null && !/^ *[1-9]\d* failing/m.test(output))
@@ -180,15 +187,17 @@ const tested = process.argv.includes('--tested')
 /** Cached results on the unmodified build. */
 const originals = new Map<string, Promise<Verdict>>()
 
-/** `title`: the one test that failed on the mutant. Without it, the finder's whole file runs. */
-function original(mutant: Mutant, seed: number | undefined, title: string | undefined): Promise<Verdict> {
-  const { finder } = mutant
+/** Runs only the known test if that one failed on the mutant, and otherwise the finder's whole file. */
+function original({ finder }: Mutant, { seed, test }: Found, knownFinder: Known | undefined): Promise<Verdict> {
+  const title = test === knownFinder ? test : undefined
+  // A mutant that ran out of time is detected only if the unmodified build ends within the same limit.
+  const limitMs = test === undefined ? runMs : wholeFileMs
   if (tested && finder.by === 'test') return Promise.resolve({ ok: true })
-  const what = finder.by === 'test' ? `${finder.file} ${title}` : `${JSON.stringify(finder)} ${seed}`
+  const what = finder.by === 'test' ? `${finder.file} ${title} ${limitMs}` : `${JSON.stringify(finder)} ${seed}`
   const known = originals.get(what)
   if (known !== undefined) return known
   const failing = async (): Promise<Found | undefined> => {
-    if (finder.by === 'test') return testFailure(build, finder.file, title)
+    if (finder.by === 'test') return testFailure(build, finder.file, title, limitMs)
     if (finder.by === 'raft')
       return raftFailure(build, seed === undefined ? ['--count', '1'] : ['--seeds', String(seed)])
     return clusterFailure(build, finder, ['--seed', String(seed)])
@@ -211,7 +220,7 @@ async function examine(mutant: Mutant, known: Known | undefined): Promise<Result
     for (let tries = 0; tries < soundTries; tries++) {
       const found = await find(mutant, directory, tries === 0 ? known : undefined, from)
       if (found === undefined) break
-      const sound = await original(mutant, found.seed, found.test === known ? found.test : undefined)
+      const sound = await original(mutant, found, known)
       if (sound.ok) return { mutant, found, fault: undefined, seconds: seconds() }
       fault = `the unmodified build fails too: ${sound.why}`
       if (found.seed === undefined) break

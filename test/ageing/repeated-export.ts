@@ -1,8 +1,9 @@
 /** Runs `holdfast export` again and again into one directory, also from disks with a damaged or an old journal. */
 
-import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { backupFolderName } from '../../src/server/backups/names.ts'
+import { journalLagMs } from '../../src/server/restore/later-changes.ts'
 import {
   type ExportNames,
   type ExportRun,
@@ -18,6 +19,12 @@ import type { Cluster } from './cluster.ts'
 import { ignoreMissing, pathsIn } from './watch.ts'
 
 type Files = ReadonlyMap<string, Uint8Array>
+
+const attemptsMax = 3
+
+function hasOtherJournal(source: ExportSource): boolean {
+  return source === 'an old journal' || source === 'a damaged journal'
+}
 
 /** The backups and journals of a disk, without those that its server prunes meanwhile. */
 function backupsOf(disk: string): Files {
@@ -50,6 +57,25 @@ export class RepeatedExport {
     for (const disk of this.#cluster.disks) this.#earlier.set(disk, backupsOf(disk))
   }
 
+  /**
+   * As `run`, for a cluster without clients. Its servers still expire snapshots and delete chunks. An export rightly
+   * reports such a change if the journal does not have it yet, and advises a repeat.
+   */
+  async runWithoutClients(names: ExportNames, source: ExportSource, machine: TestMachine): Promise<ExportRun> {
+    for (let attempt = 1; ; attempt++) {
+      const sinceMs = Date.now() - journalLagMs
+      const run = await this.run(names, source, machine)
+      const lacksChanges = !hasOtherJournal(source) && run.failure?.includes('the metadata lacks changes') === true
+      if (!lacksChanges || attempt === attemptsMax || this.#lastChangeMs() < sinceMs) return run
+    }
+  }
+
+  /** A disk stores a new mark only after a change of data. */
+  #lastChangeMs(): number {
+    const marks = this.#cluster.disks.flatMap((disk) => ['mark-a', 'mark-b'].map((name) => join(disk, name)))
+    return Math.max(...marks.map((path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0))
+  }
+
   async run({ bucket, volume }: ExportNames, source: ExportSource, machine: TestMachine): Promise<ExportRun> {
     const [cluster, into] = [this.#cluster, join(this.#root, 'files')]
     const disks = machinesIn(source, cluster.machines, machine)
@@ -78,7 +104,7 @@ export class RepeatedExport {
 
   /** A directory with links to the disk's data, and with other backups and journals. */
   #viewOf(disk: string, source: ExportSource, view: string): string {
-    if (source !== 'an old journal' && source !== 'a damaged journal') return disk
+    if (!hasOtherJournal(source)) return disk
     rmSync(view, { recursive: true, force: true })
     mkdirSync(join(view, backupFolderName), { recursive: true })
     for (const name of readdirSync(disk)) if (name !== backupFolderName) symlinkSync(join(disk, name), join(view, name))

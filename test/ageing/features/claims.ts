@@ -47,7 +47,10 @@ export function claims({ cluster, tally, random }: Context): Feature {
     sleep: (delayMs) => delay(delayMs),
     revert,
     loseMachines,
-    exportDisks: (names, source) => exports.run(names, source, dice.pick(cluster.running)),
+    exportDisks: (names, source) => {
+      const machine = dice.pick(cluster.running)
+      return isLoaded ? exports.run(names, source, machine) : exports.runWithoutClients(names, source, machine)
+    },
   }
   const judge = new Judge(testbed, {
     bucket: 'claims',

@@ -41,6 +41,11 @@ export function outvoted(problem: string, clusterVersion: number): Partial<Check
   return { problem: problem + olderOutvotedEnd, isOutvoted: clusterVersion >= outvotedVersion ? true : undefined }
 }
 
+/** The stored text stays that of release 0.6, which replaced a member one check earlier. */
+export function showProblem(problem: string): string {
+  return problem.replace(olderOutvotedEnd, '. It is replaced if three checks in a row find the same')
+}
+
 /** Another problem, or none, ends the contradiction. */
 export function changed(record: CheckRecord, change: Partial<CheckRecord>): CheckRecord {
   const isSameProblem = (change.problem ?? record.problem) === record.problem

@@ -30,7 +30,7 @@ import { describeDifferences, type Differences, mayReplace } from './compare.ts'
 import { CheckObstacles } from './obstacles.ts'
 import { compareWithPeer } from './peers.ts'
 import { isReached, judgeByPeers, mayStop, planCheck } from './plan.ts'
-import { changed, type CheckRecord, outvoted, readCheck, wasOutvoted, writeCheck } from './record.ts'
+import { changed, type CheckRecord, outvoted, readCheck, showProblem, wasOutvoted, writeCheck } from './record.ts'
 import { piecesOf } from './replay.ts'
 import { checkStoreName, ScratchState } from './scratch-state.ts'
 
@@ -94,6 +94,8 @@ export class StateChecker {
   /** A rebuild that has not helped is not repeated. */
   #rebuiltIndex: number | undefined
   #askedIndex = 0
+  /** A second comparison has found the same as the one in the record. */
+  #wasOutvotedAgain = false
   /** The damaged copies of the last good backup. */
   readonly #damaged = new Set<string>()
 
@@ -174,7 +176,7 @@ export class StateChecker {
   /** False if there is none. */
   #reportTrouble(): boolean {
     const obstacle = this.#obstacles.lasting()
-    if (this.#problem) this.#task.failed(new StoreError('CORRUPT', `${this.#problem}. ${advice}`))
+    if (this.#problem) this.#task.failed(new StoreError('CORRUPT', `${showProblem(this.#problem)}. ${advice}`))
     // With a code such as NO_SPACE, the task would count as waiting for a cause that has its own finding.
     else if (obstacle !== undefined) this.#task.failed(new Error(`${obstacle}. ${obstacleAdvice}`))
     return Boolean(this.#problem) || obstacle !== undefined
@@ -250,7 +252,7 @@ export class StateChecker {
     // A start of the meta node may have replaced the state meanwhile.
     if (JSON.stringify(await this.#record()) !== JSON.stringify(record)) return
     await writeCheck(this.#stores.files, changed(record, change))
-    if (change.problem) log.error('the metadata is wrong', { reason: change.problem })
+    if (change.problem) log.error('the metadata is wrong', { reason: showProblem(change.problem) })
     if (cure !== undefined) this.#restart = { cure, bytes: target.bytes }
     if (change.goodIndex === target.index) log.info('metadata backup checked', { file: target.file })
     this.#options.onChecked()
@@ -316,8 +318,10 @@ export class StateChecker {
     const problem = `the state of meta node ${memberId} differs from that of ${details} of its records`
     const change = { ...passed, isCompared: false, problem }
     if (verdict === 'undecided') return { change }
-    if (wasOutvoted(record)) return { change, cure: 'replace' }
+    if (wasOutvoted(record) && this.#wasOutvotedAgain) return { change, cure: 'replace' }
     // The others may share a wrong record that their own next check removes. A replacement would copy it.
+    // The second comparison can follow the first at once, so only the third is a whole interval of backups later.
+    this.#wasOutvotedAgain = wasOutvoted(record)
     return { change: { ...change, ...outvoted(problem, clusterVersion) } }
   }
 

@@ -143,7 +143,7 @@ describe('a wrong state on three machines', () => {
       one.build = cliPath
     }
     await startAll()
-    await untilSaid(b, 'It is replaced if its next check finds the same')
+    await untilSaid(b, 'It is replaced if three checks in a row find the same')
     await untilSaid(b, 'its state differs from that of the other members')
     await untilSaid(b, 'is no longer a member')
     await a.untilHealthy(3)

@@ -57,9 +57,9 @@ export const wrongState: readonly Mutant[] = [
     '',
   ]),
   mutant(
-    'state check rule 5: one comparison replaces a member',
+    'state check rule 5: two comparisons replace a member',
     'server/check/state-checker.js',
-    { by: 'cluster', recovery: true },
-    ['if (wasOutvoted(record))', 'if (true)'],
+    { by: 'test', file: 'test/server/check/outvoted.slow.test.js' },
+    [' && this.#wasOutvotedAgain', ''],
   ),
 ]

@@ -82,7 +82,11 @@ requires(ageingNeeds()).describe('the recipes for S3 clients', function (this: M
     await page.getByLabel('Access key', { exact: true }).fill(key.accessKeyId)
     await page.getByLabel('Secret key', { exact: true }).fill(key.secretAccessKey)
     await page.getByRole('button', { name: 'Log in', exact: true }).click()
-    await page.getByText(command).waitFor()
+    try {
+      await page.getByText(command).waitFor()
+    } catch (error) {
+      throw new Error(`the console shows: ${await page.locator('body').textContent()}`, { cause: error })
+    }
     await checkPage(page, 'Refused requests')
   }
 

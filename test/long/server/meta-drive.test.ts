@@ -101,6 +101,8 @@ describe('holdfast server: the drive of a meta member', () => {
       expect((await b.cli('machine maintain c')).stderr).to.include('the cluster would stop')
     } finally {
       rmSync(filler)
+      // The next test shuts the filesystem down, which would undo a delete that is not yet in its journal.
+      execFileSync('sync', ['--file-system', drive.path])
     }
     await b.untilHealthy(3)
     await put(b)

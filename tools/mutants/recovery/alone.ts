@@ -16,12 +16,10 @@ export const alone: readonly Mutant[] = [
     'copied.includes(one.machine)',
     'true',
   ]),
-  mutant(
-    'a period of writing alone ends while a client may still add a replica',
-    'meta/control/repair/repair.js',
-    leader,
-    [' || wasWrittenAlone(topology, counted)', ''],
-  ),
+  mutant('repair waits for the client of a chunk that was written alone', 'meta/control/repair/repair.js', leader, [
+    ' || wasWrittenAlone(topology, counted)',
+    '',
+  ]),
   mutant(
     'a period of writing alone ends while the disks with its chunks are down',
     'meta/control/alone/copied.js',

@@ -218,7 +218,7 @@ describe('controllers: one of two servers writes alone', () => {
     await world.until('a machine may fail', async () => (await canLose()) === 1)
   })
 
-  it('does not end for a replica that a client has begun on the other server', async () => {
+  it('neither ends nor waits for a replica that a client has begun on the other server', async () => {
     await start('aabb')
     kill('a')
     await world.until('b writes alone', () => writer() === 'b')
@@ -227,7 +227,8 @@ describe('controllers: one of two servers writes alone', () => {
     revive('a')
     await world.until('it ends', () => writer() === undefined)
     const chunk = await world.chunk(lease, chunks++, 3, [3, 4], [1])
-    await world.until('the finding ends', async () => (await finding()) === undefined, 30_000)
+    // Repair waits 10 s for the client of any other chunk.
+    await world.until('the finding ends', async () => (await finding()) === undefined, 8000)
     expect(nodesOn('a').some((node) => node.chunks.has(chunk))).to.equal(true)
   })
 

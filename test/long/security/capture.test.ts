@@ -23,6 +23,13 @@ interface Flow {
   readonly pieces: { readonly phase: string; readonly bytes: Buffer }[]
 }
 
+interface Place {
+  readonly id: string
+  readonly port: number
+  /** The address of its proxy. */
+  readonly address: string
+}
+
 class WatchedCluster {
   phase = 'start'
   readonly flows: Flow[] = []
@@ -41,24 +48,34 @@ class WatchedCluster {
   /** Resolves to the settings of a client that may do everything. */
   async start(): Promise<SecuritySettings> {
     await initCertificates(this.#directory)
-    const places = []
-    for (const id of ['m1', 'm2', 's1', 's2', 's3']) {
-      const port = await freePort()
-      places.push({ id, port, address: await this.#proxy(id, port) })
-    }
-    const metas = places.filter(({ id }) => id.startsWith('m'))
+    const metas = [await this.#place('m1'), await this.#place('m2')]
     this.meta.push(...metas.map(({ address }) => address))
     const peers = metas.map(({ id, address }) => `${id}=${address}`).join(',')
-    for (const { id, port, address } of places) {
-      const role = id.startsWith('m') ? 'meta' : 'storage'
-      const data = join(this.#directory, id)
-      const own = role === 'meta' ? ['--data', data, '--peers', peers] : ['--disk', data, '--meta', this.meta.join(',')]
-      const place = ['--id', id, '--listen', `127.0.0.1:${port}`, '--advertise', address]
-      this.processes.set(id, spawnCli([role, ...place, ...own, ...(await this.#securityFlags(role, id))]))
-    }
+    for (const place of metas)
+      await this.#spawn('meta', place, ['--data', join(this.#directory, place.id), '--peers', peers])
+    for (const id of ['s1', 's2']) await this.addStorage(id)
     if (!this.#isSecure) return {}
     const { ca, ...certificate } = await issueNodeFiles(this.#directory, { role: 'meta', node: 'operator', hosts: [] })
     return { ca, certificate }
+  }
+
+  async addStorage(id: string): Promise<void> {
+    await this.#spawn('storage', await this.#place(id), [
+      '--disk',
+      join(this.#directory, id),
+      '--meta',
+      this.meta.join(','),
+    ])
+  }
+
+  async #place(id: string): Promise<Place> {
+    const port = await freePort()
+    return { id, port, address: await this.#proxy(id, port) }
+  }
+
+  async #spawn(role: 'meta' | 'storage', { id, port, address }: Place, own: readonly string[]): Promise<void> {
+    const place = ['--id', id, '--listen', `127.0.0.1:${port}`, '--advertise', address]
+    this.processes.set(id, spawnCli([role, ...place, ...own, ...(await this.#securityFlags(role, id))]))
   }
 
   async #securityFlags(role: 'meta' | 'storage', node: string): Promise<string[]> {
@@ -134,7 +151,7 @@ describe('a capture of all traffic', function () {
       try {
         const { nodes } = await store.admin.status()
         return (
-          nodes.filter(isAttached).length === 3 && (await store.access.users.add(texts.user, { policies: ['admin'] }))
+          nodes.filter(isAttached).length === 2 && (await store.access.users.add(texts.user, { policies: ['admin'] }))
         )
       } finally {
         await store.close()
@@ -154,15 +171,12 @@ describe('a capture of all traffic', function () {
       ]) {
         expect(await runInside(args, meta, '', user)).to.include({ code: 0 })
       }
-      // A slow put may write a third replica. Losing one of three would need no repair.
-      const holder = await until('exactly two nodes have the chunk', async () => {
-        const { nodes } = await store.admin.status()
-        const holders = nodes.filter(({ disks }) => disks.some(({ chunks }) => chunks > 0))
-        return holders.length === 2 ? holders[0]?.id : undefined
-      })
       const { repaired } = (await store.admin.status()).repair
       cluster.phase = 'repair'
-      await cluster.kill(holder)
+      // The third node joins only now. A slow put could have left it a replica, and the repair would then send nothing.
+      await cluster.addStorage('s3')
+      await until('the third node', async () => (await store.admin.status()).nodes.filter(isAttached).length === 3)
+      await cluster.kill('s1')
       await until('the repair', async () => (await store.admin.status()).repair.repaired > repaired)
     } finally {
       await store.close()

@@ -12,7 +12,7 @@ const command: Finder = { by: 'test', file: 'test/cli/undo/erase.test.js' }
 const undoCommand: Finder = { by: 'test', file: 'test/cli/undo/undo.test.js' }
 const bursts: Finder = { by: 'test', file: 'test/sdk/undo/bursts.test.js' }
 const loss: Finder = { by: 'test', file: 'test/cli/undo/loss.test.js' }
-const records: Finder = { by: 'test', file: 'test/meta/control/undo-records.slow.test.js' }
+const summaries: Finder = { by: 'test', file: 'test/core/space/undo-summaries.test.js' }
 const wipe: Finder = { by: 'test', file: 'test/storage/engine/wipe/wipe.test.js' }
 const tables: Finder = { by: 'test', file: 'test/drivers/leveldb/plain-store.test.js' }
 const wipes: Finder = { by: 'test', file: 'test/meta/control/wipes/wipes.test.js' }
@@ -63,7 +63,7 @@ export const undo: readonly Mutant[] = [
     'kept + live - peak - spare',
     '0',
   ]),
-  mutant('undo rule 4: a large delete counts as churn', 'core/space/undo-records.js', records, [
+  mutant('undo rule 4: a large delete counts as churn', 'core/space/undo-records.js', summaries, [
     'peakOf(samples).weight',
     '0',
   ]),

@@ -14,6 +14,7 @@ import { type Result, runPart } from '../../tools/suite/run-part.ts'
 import { isInShard } from '../../tools/suite/select/mutants.ts'
 import { skipLine } from '../../tools/suite/skips.ts'
 import { parseSlice, partsOfSlice } from '../../tools/suite/slices.ts'
+import { languageFlags } from '../../tools/suite/v8-flags.ts'
 
 const newFiles = ['long/install/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
 const inputs: Inputs = { files: [...findTestFiles('.'), ...newFiles], costs: readCosts(), mochaArgs: [] }
@@ -189,6 +190,7 @@ describe('test runner: results', () => {
       'env',
       `TEST_SHARD=${shard}`,
       process.execPath,
+      ...languageFlags,
       'node_modules/mocha/lib/cli/cli.js',
       ...flags,
       file,

@@ -133,7 +133,9 @@ trap 'rm -rf "$clone"' EXIT
 trap 'exit 130' INT
 git clone --quiet . "$clone"
 mkdir -p "$out" "$logs"
-export PATH=${nodes[26]}/bin:$PATH TEST_NODE_DIRECTORY=${nodes[26]}
+# npm looks for its global settings beside Node.js, and they may name the registry or its certificates.
+npm_config_globalconfig=$(npm config get globalconfig)
+export npm_config_globalconfig PATH=${nodes[26]}/bin:$PATH TEST_NODE_DIRECTORY=${nodes[26]}
 
 failed=false
 is_left=false

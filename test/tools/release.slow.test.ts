@@ -7,6 +7,8 @@ import { put } from '../../tools/package/files.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const npm = `#!/bin/sh
+[ "$1" != config ] || exec echo /settings
+[ "$npm_config_globalconfig" = /settings ] || exit 9
 echo "$(node --version) $*" >>"$CALLS"
 for last; do :; done
 case $* in

@@ -4,7 +4,7 @@
  * Invariant: only a complete, matching and current pair replaces the installed one, and in one step.
  */
 
-import { existsSync, lstatSync, statSync } from 'node:fs'
+import { existsSync, lstatSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { dirname, join } from 'node:path'
@@ -20,6 +20,7 @@ import { quote } from '../../model/names.ts'
 import { findMachineServer } from '../discovery/machine-server.ts'
 import { clusterDirDefault, readClusterFile } from '../local/cluster-file.ts'
 import { securityFiles } from '../local/security-files.ts'
+import { asOwnerOf } from '../process/owner.ts'
 import { openSavedState } from '../server/state-files.ts'
 import { writeFile } from './directory.ts'
 
@@ -60,21 +61,6 @@ function serverDirectory(flags: InstallFlags, environment: Environment): string 
   if (dir !== undefined && isServer(dir)) return dir
   const where = dir === undefined ? 'on this machine' : `in ${quote(dir)}`
   throw new StoreError('NOT_FOUND', `no server was found ${where}: use sudo, or give its data directory with --dir`)
-}
-
-/** The server must be able to read the file. And root must not follow a link that the server's user has made. */
-async function asOwnerOf(dir: string, change: () => Promise<void>): Promise<void> {
-  const { uid, gid } = statSync(dir)
-  if (process.geteuid?.() !== 0 || uid === 0) return change()
-  const ownGroup = process.getegid?.() ?? 0
-  process.setegid?.(gid)
-  process.seteuid?.(uid)
-  try {
-    await change()
-  } finally {
-    process.seteuid?.(0)
-    process.setegid?.(ownGroup)
-  }
 }
 
 async function readStdin(stdin: Surroundings['stdin']): Promise<Pem> {

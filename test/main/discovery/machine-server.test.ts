@@ -10,6 +10,16 @@ import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const stranger = 54_321
 
+/** Node.js 20 cannot if it uses the system's libuv. */
+function canChangeUser(): boolean {
+  try {
+    process.seteuid!(process.geteuid!())
+    return true
+  } catch {
+    return false
+  }
+}
+
 describe("the search for this machine's server", () => {
   const path = temporaryDirectory()
   const started: Running[] = []
@@ -97,7 +107,7 @@ describe("the search for this machine's server", () => {
     expect(find).to.throw('another user can change')
   })
 
-  requires({ root: process.getuid?.() === 0 }).it(
+  requires({ root: process.getuid?.() === 0, 'a Node.js that can change its user': canChangeUser() }).it(
     'trusts only the user holdfast, and tells others to use sudo',
     async () => {
       await run('data')

@@ -131,6 +131,8 @@ done
 clone=$(mktemp -d "${TMPDIR:-/tmp}/holdfast-release.XXXXXX")
 trap 'rm -rf "$clone"' EXIT
 trap 'exit 130' INT
+# Some tests run the build as another user.
+chmod 755 "$clone"
 git clone --quiet . "$clone"
 mkdir -p "$out" "$logs"
 # npm looks for its global settings beside Node.js, and they may name the registry or its certificates.

@@ -9,6 +9,7 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 const npm = `#!/bin/sh
 [ "$1" != config ] || exec echo /settings
 [ "$npm_config_globalconfig" = /settings ] || exit 9
+[ -n "$(find . -maxdepth 0 -perm -055)" ] || exit 9
 echo "$(node --version) $*" >>"$CALLS"
 for last; do :; done
 case $* in

@@ -281,7 +281,11 @@ export class Disk implements DiskEngine {
 
   async beginPut(request: PutRequest, signal: AbortSignal): Promise<ChunkWriter> {
     const slot = this.#slotFor(request)
-    await this.#budget.admit(slot, request.freesSpace === true, signal)
+    await this.#budget.admit(slot, request.freesSpace === true, signal).catch((error: unknown) => {
+      // Compaction ends when the disk closes or fails, and NO_SPACE would then be final for the client.
+      this.#gate.checkWritable()
+      throw error
+    })
     try {
       return this.#writer(request, slot, await this.#arena.take(slot, signal))
     } catch (error) {
@@ -338,6 +342,7 @@ export class Disk implements DiskEngine {
         if (!isStoreError(error) || error.code !== 'NO_SPACE') throw error
         // Moves or another program took the space after the chunk was admitted.
         await this.#parts.space.refresh()
+        this.#gate.checkWritable()
         throw this.#budget.refusal(length, freesSpace)
       }
       if (known.kind === 'damaged') this.#replicas.damaged.forget(id)

@@ -74,6 +74,17 @@ describe('a disk under space pressure', () => {
     await disk.close()
   })
 
+  it('does not call itself full to a put that waits for compaction when it closes', async () => {
+    const world = newWorld(100_000)
+    const disk = await world.open()
+    const ids = await run(world, fill(disk))
+    await disk.delete(ids.filter((id) => id % 2 === 0))
+    const waiting = codeOf(put(disk, 9000, chunk))
+    await turns(50)
+    const [code] = await run(world, Promise.all([waiting, disk.close()]))
+    expect(code).to.equal('SHUTTING_DOWN')
+  })
+
   for (const file of ['new', 'reused']) {
     it(`does not report that it is full while it prepares a ${file} extent file`, async () => {
       const world = new DiskWorld(1, { extentBytes: 4 * MiB, reserveBytes: 4 * MiB }, 12 * MiB + 64 * 1024)

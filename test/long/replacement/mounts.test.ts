@@ -78,9 +78,9 @@ for (const mode of [['--single'], []]) {
       drive.shutDown()
       const summary = await untilFinding(one, 'DISK_FAILED')
       expect(await one.ok('incident show 1')).to.include(`one:${drive.path}`)
-      execFileSync('sh', ['-c', 'for i in $(seq 100); do umount "$0" && exit; sleep 0.1; done; exit 1', drive.path], {
-        stdio: 'ignore',
-      })
+      const unmount = 'for i in $(seq 100); do umount "$0" 2>/dev/null && exit; sleep 0.1; done'
+      const listOpenFiles = 'find /proc/[0-9]*/fd -lname "$0*" -printf "%p %l\\n" >&2'
+      execFileSync('sh', ['-c', `${unmount}; ${listOpenFiles}; umount "$0"`, drive.path], { stdio: 'pipe' })
       drive.mount()
       await followAdvice(one, summary, { only: 'activate' })
       await expectWhole()

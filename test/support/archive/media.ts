@@ -6,7 +6,7 @@
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, rmdirSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { promisify } from 'node:util'
 import { loopFilesystems, mountLoopFilesystem } from '../disk/loop-filesystem.ts'
@@ -48,19 +48,8 @@ async function mountFuse(path: string, command: readonly string[]): Promise<() =
 
 async function ext4(path: string): Promise<Medium> {
   const filesystem = mountLoopFilesystem(path, 'ext4', '1G')
-  // While a file of the old mount is open, the kernel mounts the failed filesystem again. A real disk returns as a new device.
-  const mount = (): true => {
-    filesystem.mount()
-    try {
-      rmdirSync(mkdtempSync(`${path}/probe-`))
-      return true
-    } catch (error) {
-      filesystem.unmount()
-      throw error
-    }
-  }
   return {
-    mount: async () => void (await until('it is mounted again', mount)),
+    mount: async () => filesystem.mount(),
     pull: async () => {
       filesystem.shutDown()
       filesystem.unmount()

@@ -16,6 +16,7 @@ import type { Requirement } from '../requires.ts'
 export const loopFilesystems: readonly Requirement[] = [
   { root: process.geteuid?.() === 0, 'loop devices': existsSync('/dev/loop-control') },
   'fsfreeze',
+  'losetup',
   'mkfs.ext4',
   'mkfs.xfs',
   'xfs_io',
@@ -50,7 +51,18 @@ export function mountLoopFilesystem(path: string, type: 'xfs' | 'ext4' | 'btrfs'
     detached: true,
   })
   const cleaned = once(cleaner, 'exit')
-  const mount = (): void => run('mount', '-o', 'loop', image, path)
+  let wasShutDown = false
+  const mount = (): void => {
+    if (!wasShutDown) return run('mount', '-o', 'loop', image, path)
+    // Another test's mount namespace may still have the failed filesystem, and `-o loop` would return that one.
+    const device = execFileSync('losetup', ['--find', '--show', image], { encoding: 'utf8' }).trim()
+    try {
+      run('mount', ...(type === 'xfs' ? ['-o', 'nouuid'] : []), device, path)
+    } finally {
+      // The kernel defers this until the unmount.
+      run('losetup', '--detach', device)
+    }
+  }
   /** On a bare mount point, these programs would hit the filesystem above it. */
   const runOnMount = (program: string, ...args: string[]): void => {
     if (statSync(path).dev === statSync(dirname(path)).dev) throw new Error(`${path} is not mounted`)
@@ -71,7 +83,10 @@ export function mountLoopFilesystem(path: string, type: 'xfs' | 'ext4' | 'btrfs'
       if (isFrozen) runOnMount('fsfreeze', '--unfreeze')
       isFrozen = false
     },
-    shutDown: () => runOnMount('xfs_io', '-x', '-c', 'shutdown'),
+    shutDown: () => {
+      runOnMount('xfs_io', '-x', '-c', 'shutdown')
+      wasShutDown = true
+    },
     unmount: () => run('umount', '--lazy', path),
     mount,
     remove: async () => {

@@ -138,7 +138,8 @@ for (const shortage of shortages) {
         directories[id] = join(directory, id)
         await mkdir(directories[id])
       }
-      const metaFlags = ['--lifecycle-day', '1s', '--gc-grace', '1s']
+      // After 30 such days the leader aborts the idle upload, which a test below wants to abort.
+      const metaFlags = ['--lifecycle-day', '6s', '--gc-grace', '1s']
       cluster = await TestCluster.start({
         meta: 1,
         storage: 3,

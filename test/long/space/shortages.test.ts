@@ -138,7 +138,7 @@ for (const shortage of shortages) {
         directories[id] = join(directory, id)
         await mkdir(directories[id])
       }
-      // After 30 such days the leader aborts the idle upload, which a test below wants to abort.
+      // After 7 such days the leader aborts the idle upload, which a test below wants to abort.
       const metaFlags = ['--lifecycle-day', '6s', '--gc-grace', '1s']
       cluster = await TestCluster.start({
         meta: 1,

@@ -200,7 +200,10 @@ export class SpacePressure {
       for (const claim of demanded) {
         // Waiting for quiet disks at each step would stall writers for a backup that is incomplete anyway.
         const isGivenUp = garbage.manifests.holders.get(claim)?.isGivenUp?.() === true
-        const full = new Map([...rooms].filter(([disk, room]) => isGivenUp || !this.#expectsRoom(disk, room)))
+        // A conversion may have little to convert, or no room for it. It spares a backup only as far as the disks show it.
+        const waits = (disk: DiskNumber, room: Room): boolean =>
+          claim === 'backup' ? this.#isChanging(disk, room) : this.#expectsRoom(disk, room)
+        const full = new Map([...rooms].filter(([disk, room]) => isGivenUp || !waits(disk, room)))
         await this.#release(claim, full)
         // Data under this claim may still be within the floor. Writers and stronger claims wait for it.
         if (full.size > 0 && !context.deletesHeld) await this.#countExpiring(claim, full, fromMs)
@@ -244,7 +247,12 @@ export class SpacePressure {
   }
 
   #expectsRoom(disk: DiskNumber, room: Room): boolean {
-    if (this.#isConverting || expectedBytes(room) >= limits.chunkBytesMax) return true
+    return this.#isConverting || this.#isChanging(disk, room)
+  }
+
+  /** True if room for a chunk is on its way, or the disk has not been quiet for long enough to tell. */
+  #isChanging(disk: DiskNumber, room: Room): boolean {
+    if (expectedBytes(room) >= limits.chunkBytesMax) return true
     const activeMs = this.#reported.get(disk)?.activeMs ?? Number.NEGATIVE_INFINITY
     return this.#context.nowMs() - activeMs < settleMs
   }

@@ -137,6 +137,29 @@ describe('claims on deleted data', () => {
     expect(isStored(second)).to.equal(false)
   })
 
+  it('make a writer wait for a conversion only while the disks show its progress, if a backup can yield', async () => {
+    await start()
+    const [read, saved] = [await deleted('read'), await deleted('saved')]
+    claim('download', [read])
+    claim('backup', [saved])
+    world.control.leader().erasure.hurry = () => true
+    await world.advance(3000)
+    fill()
+    for (const node of world.nodes) node.liveBytes += 64 * 2 ** 20
+    for (let second = 0; second < 6; second++) {
+      for (const node of world.nodes) node.liveBytes -= 8 * 2 ** 20
+      await world.advance(1000)
+      await place(false)
+    }
+    expect([read, saved].map(isStored), 'while it frees space').to.deep.equal([true, true])
+    await world.advance(4000)
+    await place(false)
+    expect([read, saved].map(isStored), 'after it has stalled').to.deep.equal([true, false])
+    await world.advance(15_000)
+    await place(true)
+    expect(isStored(read), 'the download').to.equal(true)
+  })
+
   it('yield to a drain, which stops before the other disks are full', async () => {
     await start()
     const saved = await deleted('saved')

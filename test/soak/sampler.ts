@@ -1,8 +1,9 @@
 /** Samples the memory and file descriptors of every process, and the use of every disk. */
 
-import { readdirSync, readFileSync, readlinkSync, statfsSync } from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { allocatedBytes } from '../../bench/lib/usage.ts'
+import { memoryCeilings } from './checks/ceilings.ts'
 import { countDescriptors, type Resource, type Series } from './checks/resources.ts'
 import { diskMiB, diskPaths, isHealthy, type Process, type Sites } from './sites.ts'
 
@@ -109,6 +110,7 @@ export class Sampler {
         const life = `${machine.name}, pid ${pid}`
         running.set(pid, `${command} (${life})`)
         for (const [resource, value] of usage.memory) this.#add(resource, command, value, life)
+        if (usage.memory[0]![1] > memoryCeilings[command]!) this.#saveMappings(command, pid)
         // A leader keeps its memory when it steps down, but not its connections.
         const role = command === 'meta' && machine.name === leaderMachine ? 'leader' : undefined
         this.#add('file descriptors', command, usage.descriptors, life, role)
@@ -119,6 +121,15 @@ export class Sampler {
       this.crashes.push(`${name} ended by itself before ${new Date().toISOString()}`)
     }
     this.#running = running
+  }
+
+  /** A peak may not recur, and the mappings tell V8's heap from the allocator and from files. */
+  #saveMappings(command: string, pid: number): void {
+    try {
+      writeFileSync(join(this.#sites.root, `${command}-${pid}.smaps`), readFileSync(`/proc/${pid}/smaps`))
+    } catch {
+      // it has just ended
+    }
   }
 
   #add(resource: Resource, subject: string, value: number, life?: string, role?: string): void {

@@ -83,6 +83,13 @@ describe('the resources of a soak', () => {
     })
   }
 
+  it('lets a process take the memory again that it has returned, but no more, and no live heap', () => {
+    const refill = (top: number): Series => life(0, 60, (at) => (at < 15 ? 200 : 160 + ((top - 160) * (at - 15)) / 45))
+    expect(failuresOf(refill(205))).to.equal('')
+    expect(failuresOf(refill(247))).to.include('keeps growing')
+    expect(failuresOf({ ...refill(205), resource: 'live heap MiB' })).to.include('keeps growing')
+  })
+
   it('reports a jump of any resource', () => {
     for (const resource of ['live heap MiB', 'file descriptors', 'disk MiB', 'occupied MiB', 'metadata MiB'] as const)
       expect(failuresOf({ ...life(0, 60, jumps(300, 40)), resource })).to.include('rose from 100 in the warm-up to 400')

@@ -14,13 +14,15 @@ interface Rule {
   readonly ceiling?: number | Readonly<Record<string, number>>
   readonly rise?: number
   readonly step?: number
+  /** A process returns it in a pause of the load, and takes it again. So steps count only above its level in the warm-up. */
+  readonly isReturned?: boolean
 }
 
 const rules = {
   /** All resident memory. */
   'resident MiB': { ceiling: memoryCeilings },
   /** The resident memory after a collection, without the unused part of the JavaScript heap. */
-  'memory MiB': { rise: 48, step: 6 },
+  'memory MiB': { rise: 48, step: 6, isReturned: true },
   /** The JavaScript heap after a collection. It shows a leak that is too slow for the resident memory. */
   'live heap MiB': { ceiling: oldHeapMiB, rise: 12, step: 2 },
   /** V8 doubles its young generation whenever a process gets busier, up to two semi-spaces of 32 MiB (node-settings.ts). */
@@ -136,16 +138,21 @@ export function judgeResources(all: readonly Series[], runMs: number): { judged:
   const unjudged = new Set(all.map(topicOf))
   for (const series of all) {
     const { resource, samples } = series
-    const { step }: Rule = rules[resource]
+    const { step, isReturned = false }: Rule = rules[resource]
     const startMs = samples[0]![0]
     const spanMs = samples.at(-1)![0] - startMs
     const warmMs = startMs + Math.max(spanMs / 4, warmUpMinMs)
     if (spanMs < runMs / 2) continue
+    const early = isReturned ? levelsOf(series, runMs * levelShare).filter(({ atMs }) => atMs <= warmMs) : []
+    const floor = Math.max(0, ...early.map(({ level }) => level))
     for (const [role, values] of valuesByRole(samples.filter(([atMs]) => atMs >= warmMs))) {
       unjudged.delete(topicOf(series))
       if (step === undefined) continue
       const name = `${nameOf(series)}${role ? ` as ${role}` : ''}`
-      const growth = growthOf(values, step)
+      const growth = growthOf(
+        values.map((value) => Math.max(value, floor)),
+        step,
+      )
       judged.push({ name, resource, ...growth })
       if (growth.grows) failures.push(`${name} keeps growing: ${growth.medians.join(', ')}`)
     }

@@ -27,7 +27,7 @@ const risks = [
     severity: 'warning',
     state: 'poorly spread',
     effect:
-      'replicas or stripe members share a node, machine or zone until repair has moved them, which needs a free node elsewhere',
+      'replicas or stripe members share a node, machine or zone until repair has moved them, which needs another node with free space',
   },
 ] as const
 

@@ -53,6 +53,26 @@ describe('spreading stripes over machines', () => {
   )
 
   it(
+    'leaves the last room of a disk to puts if a move only evens out the machines, and says that it needs space',
+    onStripes(on('aabbcc'), async (c) => {
+      await converted(c, 4)
+      await pause(c)
+      c.addNode('z1', 'd')
+      await c.ready()
+      c.node('s7').devices[0]?.fill(24 * 2 ** 20)
+      await c.sleep(7000)
+      await c.store.admin.repair.resume()
+      await c.sleep(20_000)
+      const { codes, repair } = await c.store.admin.status()
+      expect(codes.find(({ code }) => code === 'CHUNKS_POORLY_SPREAD')?.summary).to.include('free space')
+      expect(repair.parked).to.deep.equal({ 'no-space': 1 })
+      expect(await tolerance(c)).to.include({ machine: 1 })
+      c.node('s7').devices[0]?.fill(512 * 2 ** 20)
+      await c.until('a member has moved', () => c.node('s7').disks[0]?.intactIds().length === 1)
+    }),
+  )
+
+  it(
     'unseals stripes that the machines cannot hold, and codes their data with a narrower scheme',
     onStripes(on('aaaaaa'), async (c) => {
       await converted(c, 8)

@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { Prng } from '../../src/base/prng.ts'
 import { falseAlarms } from './checks/alerts.ts'
 import { type FailedRequest, outageMs, unexplained } from './checks/availability.ts'
+import { isHealthyUnderLoad } from './checks/health.ts'
 import type { Interval } from './checks/object-model.ts'
 import { aboveCeilings, type Judged, judgedRunMinMs, judgeResources, type Series } from './checks/resources.ts'
 import { type FaultKind, faultOrder, faults, openingFaults, victimOf } from './faults.ts'
@@ -152,7 +153,8 @@ export class Soak {
       if (openingFaults.includes(kind)) nextMs = Math.min(nextMs, Date.now() + calmMs)
       else if (nextMs + calmMs > endMs) break
       await wait(nextMs - Date.now())
-      const leader = (await sites.untilHealthy()).meta.find(({ role }) => role === 'leader')?.address ?? ''
+      const { meta } = await sites.untilHealthy(sites.servers, isHealthyUnderLoad)
+      const leader = meta.find(({ role }) => role === 'leader')?.address ?? ''
       const victim = victimOf(kind, sites, leader, spared, random)
       const startMs = Date.now()
       const hasVictim = !openingFaults.includes(kind) && kind !== 'cut-second-site'
@@ -178,7 +180,7 @@ export class Soak {
       if (!this.#s3.servesSince(sinceMs)) throw new Error('a gateway stores nothing')
       if ((this.#journal.successes.volume.at(-1) ?? 0) < sinceMs) throw new Error('the volume flushes nothing')
     })
-    await this.#sites.untilHealthy()
+    await this.#sites.untilHealthy(this.#sites.servers, isHealthyUnderLoad)
     // The fault may have moved the floating address meanwhile.
     this.#floating.closeIdleConnections()
   }

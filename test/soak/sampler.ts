@@ -4,8 +4,9 @@ import { readdirSync, readFileSync, readlinkSync, statfsSync, writeFileSync } fr
 import { join } from 'node:path'
 import { allocatedBytes } from '../../bench/lib/usage.ts'
 import { memoryCeilings } from './checks/ceilings.ts'
+import { isHealthyUnderLoad } from './checks/health.ts'
 import { countDescriptors, type Resource, type Series } from './checks/resources.ts'
-import { diskMiB, diskPaths, isHealthy, type Process, type Sites } from './sites.ts'
+import { diskMiB, diskPaths, type Process, type Sites } from './sites.ts'
 
 const MiB = 2 ** 20
 
@@ -91,7 +92,7 @@ export class Sampler {
       this.#add('metadata MiB', machine.name, (allocatedBytes(join(dir, 'meta')) - logBytes) / MiB)
     }
     // The disks fill with deleted data whatever happens, so their use alone would not show space that never returns.
-    const space = status && isHealthy(status) && status.space
+    const space = status && isHealthyUnderLoad(status) && status.space
     if (!space) return
     this.#add(
       'occupied MiB',

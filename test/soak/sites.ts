@@ -19,6 +19,7 @@ import { type Machine, Network, type Program } from '../support/endpoint/network
 import { type OtherStore, startMinioOn } from '../support/peers/minio-machine.ts'
 import type { Requirement } from '../support/requires.ts'
 import { childrenOf } from '../support/server/machines.ts'
+import { isHealthy } from './checks/health.ts'
 
 export const diskMiB = 320
 export const diskPaths: readonly string[] = ['/run/disk-1', '/run/disk-2']
@@ -65,11 +66,6 @@ export function killAll(processes: readonly Process[]): void {
   // No process may see another one die.
   send(processes, 'SIGSTOP')
   send(processes, 'SIGKILL')
-}
-
-/** The disks are too small for the temporary cluster of a rehearsal, which the status reports. */
-export function isHealthy({ verdict, codes }: ClusterStatus): boolean {
-  return verdict === 'healthy' || codes.map(({ code }) => code).join() === 'REHEARSAL_SKIPPED'
 }
 
 /** Polls slowly, because most checks start a process. `check` throws to say what is missing. */
@@ -249,18 +245,19 @@ export class Sites {
   }
 
   /** Waits until each of the servers has a voting member, a storage node and a gateway, and replication has caught up. */
-  untilHealthy(servers: readonly Server[] = this.servers): Promise<ClusterStatus> {
+  untilHealthy(servers: readonly Server[] = this.servers, accepts = isHealthy): Promise<ClusterStatus> {
     return eventually('the cluster is healthy', this.signal, async () => {
       const status = await this.status(servers)
-      const { verdict, codes, meta, nodes, gateways, replication } = status
+      const { verdict, codes, meta, nodes, gateways, repair, replication } = status
       const up = [
         meta.filter(({ role, reachable }) => reachable && role !== 'learner'),
         nodes.filter(({ health }) => health === 'up'),
         gateways.filter(({ state }) => state === 'up'),
       ].map(({ length }) => length)
       const isCopied = replication.every(({ state, lagSeconds }) => state === 'following' && lagSeconds < 10)
-      if (isHealthy(status) && up.every((count) => count === servers.length) && isCopied) return status
-      throw new Error(JSON.stringify({ verdict, codes, up, replication }))
+      if (accepts(status) && up.every((count) => count === servers.length) && isCopied) return status
+      const freeBytes = nodes.flatMap(({ disks }) => disks.map(({ freeForNewBytes }) => freeForNewBytes))
+      throw new Error(JSON.stringify({ verdict, codes, up, repair, freeBytes, replication }))
     })
   }
 

@@ -1,0 +1,27 @@
+/** Decides which findings of the status the small disks of a soak explain. Pure. */
+
+import type { ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
+
+/** A move that only evens out the machines leaves this much of a small disk to puts. */
+const keptForPutsBytes = 32 * 2 ** 20
+
+function hasOnly({ verdict, codes }: ClusterStatus, accepted: readonly string[]): boolean {
+  return verdict === 'healthy' || (codes.length > 0 && codes.every(({ code }) => accepted.includes(code)))
+}
+
+/** The disks are too small for the temporary cluster of a rehearsal, which the status reports. */
+export function isHealthy(status: ClusterStatus): boolean {
+  return hasOnly(status, ['REHEARSAL_SKIPPED'])
+}
+
+/**
+ * Under the load, the deleted data that backups need can fill the disks for many minutes. It does not yield to a move that
+ * adds no protection. The move must have happened by the end of the soak.
+ */
+export function isHealthyUnderLoad(status: ClusterStatus): boolean {
+  const { nodes, repair } = status
+  const isFull = nodes.some(({ disks }) => disks.some(({ freeForNewBytes }) => freeForNewBytes <= keptForPutsBytes))
+  const blocked = (repair.parked['no-space'] ?? 0) + (repair.parked['no-better-zone'] ?? 0)
+  const awaitsRoom = isFull && blocked > 0 && blocked >= (repair.queue['misplaced'] ?? 0)
+  return awaitsRoom ? hasOnly(status, ['REHEARSAL_SKIPPED', 'CHUNKS_POORLY_SPREAD']) : isHealthy(status)
+}

@@ -200,7 +200,7 @@ export class SpacePressure {
       for (const claim of demanded) {
         // Waiting for quiet disks at each step would stall writers for a backup that is incomplete anyway.
         const isGivenUp = garbage.manifests.holders.get(claim)?.isGivenUp?.() === true
-        // A conversion may have little to convert, or no room for it. It spares a backup only as far as the disks show it.
+        // A running conversion may free almost nothing, so a backup's data stays only while the disk reports progress.
         const waits = (disk: DiskNumber, room: Room): boolean =>
           claim === 'backup' ? this.#isChanging(disk, room) : this.#expectsRoom(disk, room)
         const full = new Map([...rooms].filter(([disk, room]) => isGivenUp || !waits(disk, room)))

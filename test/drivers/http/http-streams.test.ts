@@ -81,6 +81,22 @@ describe('http for browsers: streams and TLS', () => {
     expect([...used].reduce((sum, { byteLength }) => sum + byteLength, 0)).to.be.below(2 * MiB)
   })
 
+  it('buffers little for a reader that is late for every piece', async () => {
+    let largest = 0
+    const url = await serve(async ({ body }) => {
+      await sleep(20)
+      for await (const piece of body.stream()) {
+        received += piece.length
+        largest = Math.max(largest, piece.length)
+        await sleep(5)
+      }
+      return text('')
+    })
+    await fetch(url, { method: 'PUT', body: randomBytes(8 * MiB) })
+    expect(received).to.equal(8 * MiB)
+    expect(largest).to.be.at.most(MiB / 4)
+  })
+
   it('joins the pieces that arrive together, up to a limit', async () => {
     const pieces: string[] = []
     await serve(async ({ body }) => {

@@ -157,7 +157,8 @@ export class MemberPlanner {
     if (!isMove) all = all.filter(({ disk, isTemporary }) => !isTemporary || takesTemporary(topology, disk))
     else if (!this.#restoresProtection(facts))
       all = all.filter(({ disk }) => topology.disks.get(disk)?.takesMoves === true)
-    if (all.length === 0) return 'no-space'
+    // `no-space` makes backups yield, and they never yield the room that an optional move needs.
+    if (all.length === 0) return isOptional ? 'no-better-zone' : 'no-space'
     if (!topology.hasRoom(facts.replicas))
       all = all.filter(({ disk }) => facts.replicas.some((one) => one.disk === disk))
     if (all.length === 0) return 'list-full'

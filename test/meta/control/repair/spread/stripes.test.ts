@@ -1,6 +1,7 @@
 /** Stripes stay spread over machines through failures and changes of the topology, on the simulated cluster. */
 
 import { expect } from 'chai'
+import { spaceDemandOf } from '../../../../../src/meta/control/space/repair-demand.ts'
 import { onStripes, type StripeCluster } from '../../../../support/stripes.ts'
 import { codesOf, converted, crash, pause, repaired, whole } from '../stripes/steps.ts'
 import { declare, drainWithout, healthy, machinesOf, on, tolerance } from './steps.ts'
@@ -65,7 +66,11 @@ describe('spreading stripes over machines', () => {
       await c.sleep(20_000)
       const { codes, repair } = await c.store.admin.status()
       expect(codes.find(({ code }) => code === 'CHUNKS_POORLY_SPREAD')?.summary).to.include('free space')
-      expect(repair.parked).to.deep.equal({ 'no-space': 1 })
+      expect(spaceDemandOf(c.leadership.repair.queue), 'no backup yields to it').to.include({
+        lacksSpace: false,
+        hasMoves: true,
+      })
+      expect(repair.parked).to.deep.equal({ 'no-better-zone': 1 })
       expect(await tolerance(c)).to.include({ machine: 1 })
       c.node('s7').devices[0]?.fill(512 * 2 ** 20)
       await c.until('a member has moved', () => c.node('s7').disks[0]?.intactIds().length === 1)

@@ -20,8 +20,8 @@ export function isHealthy(status: ClusterStatus): boolean {
  */
 export function isHealthyUnderLoad(status: ClusterStatus): boolean {
   const { nodes, repair } = status
-  const isFull = nodes.some(({ disks }) => disks.some(({ freeForNewBytes }) => freeForNewBytes <= keptForPutsBytes))
-  const blocked = (repair.parked['no-space'] ?? 0) + (repair.parked['no-better-zone'] ?? 0)
-  const awaitsRoom = isFull && blocked > 0 && blocked >= (repair.queue['misplaced'] ?? 0)
+  const isFull = nodes.some(({ disks }) => disks.every(({ freeForNewBytes }) => freeForNewBytes <= keptForPutsBytes))
+  const misplaced = repair.queue['misplaced'] ?? 0
+  const awaitsRoom = isFull && misplaced > 0 && (repair.parked['no-better-zone'] ?? 0) >= misplaced
   return awaitsRoom ? hasOnly(status, ['REHEARSAL_SKIPPED', 'CHUNKS_POORLY_SPREAD']) : isHealthy(status)
 }

@@ -164,7 +164,8 @@ export class MessageStream implements FrameStream {
    * it even if the connection closes first.
    */
   complete(): void {
-    while ((this.#stream?.read() ?? null) !== null) {
+    // Without a size, Node.js 26 returns one piece at a time, and `#arrived` would copy all earlier ones for each.
+    while ((this.#stream?.read(this.#stream.readableLength || undefined) ?? null) !== null) {
       // Each read emits 'data'.
     }
     this.#ended = true

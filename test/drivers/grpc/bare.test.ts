@@ -12,8 +12,10 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
+import { Readable } from 'node:stream'
 import { Client, credentials, Metadata, status as Status } from '@grpc/grpc-js'
 import { expect } from 'chai'
+import { MessageStream } from '../../../src/drivers/grpc/bare.ts'
 import { errorOfStatus } from '../../../src/drivers/grpc/status.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { bytesMethod, createKit, type Kit, until } from './kit.ts'
@@ -165,6 +167,22 @@ describe('gRPC streams on bare HTTP/2', () => {
       go?.()
     }
     expect((await answer).headers['grpc-status']).equal('0')
+  })
+
+  it('keep the rest of a finished call for a paused reader, without a copy of it for each piece', () => {
+    const sent = Array.from({ length: 200 }, (_, i) => `message ${i}`)
+    const stream = new Readable({ read: () => undefined })
+    const messages = new MessageStream(stream as ServerHttp2Stream, (error) => expect.fail(error.message))
+    const got: string[] = []
+    let joins = 0
+    messages.on('data', (message?: Buffer) => void got.push(String(message)))
+    stream.on('data', () => joins++)
+    messages.pause()
+    for (const message of sent) stream.push(framed(message))
+    messages.complete()
+    expect([got.length, joins]).to.deep.equal([0, 1])
+    messages.resume()
+    expect(got).to.deep.equal(sent)
   })
 
   /** Starts a server that answers every stream with `answer`, and returns the result that our client sees. */

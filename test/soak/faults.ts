@@ -161,7 +161,7 @@ export const faults = {
       await eventually('the corruption is found and repaired', sites.signal, async () => {
         const found = (await sites.status()).corruptions.filter(({ foundMs }) => foundMs >= atMs)
         if (found.length === 0 || found.some(({ repaired }) => !repaired)) throw new Error(JSON.stringify(found))
-        const report = await sites.report<Fsck>('fsck --deep --timeout 60s')
+        const report = await sites.report<Fsck>(`fsck --deep --timeout ${waitMaxMs}ms`)
         if (report.badCopies.length > 0) throw new Error(JSON.stringify(report))
       })
     },

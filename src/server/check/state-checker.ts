@@ -14,6 +14,7 @@ import { utf8 } from '../../base/bytes.ts'
 import { divergedFile } from '../../meta/common/repair-files.ts'
 import { stateFaultIn } from '../../meta/state/failure-note.ts'
 import type { NodeStores } from '../../meta/wal/backend.ts'
+import { systemCode } from '../../model/disks/file-errors.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { type Task, taskOf } from '../../ports/tasks.ts'
@@ -136,6 +137,8 @@ export class StateChecker {
     const { clock, entropy, log } = this.#env
     const backoff = new Backoff(retry)
     let dueMs = 0
+    /** The newest backup at the start of an attempt that missed a file. */
+    let missedAt: string | undefined
     this.#signal.addEventListener('abort', () => this.wake(), { once: true })
     // A timer reports, because a step may hang.
     const watch = (): void => {
@@ -147,6 +150,13 @@ export class StateChecker {
     while (!this.#signal.aborted) {
       this.#wake = new AbortController()
       const startedMs = clock.monotonicMs()
+      const newest = this.#standings?.backups[0]?.name
+      // On a full disk, the next backup takes the files of a running check. A check that began late would lose them again.
+      if (missedAt !== undefined && missedAt !== newest) {
+        missedAt = undefined
+        dueMs = 0
+        backoff.reset()
+      }
       let waitMs = Math.max(0, dueMs - startedMs)
       try {
         if (waitMs === 0) {
@@ -155,10 +165,11 @@ export class StateChecker {
         }
         if (waitMs === retry.maxMs) backoff.reset()
       } catch (error) {
-        const { code, message } = asStoreError(error, 'check the metadata')
+        const { code, message, cause } = asStoreError(error, 'check the metadata')
         if (!this.#signal.aborted)
           log[code === 'NO_SPACE' ? 'warn' : 'info']('metadata check put off', { reason: message })
         this.#obstacles.stepped(message)
+        missedAt = systemCode(cause) === 'ENOENT' ? newest : undefined
         // The report must end soon after its cause, but long attempts must not keep the machine busy.
         const longestMs = Math.max(this.#quietMs / 2, restFactor * (clock.monotonicMs() - startedMs))
         waitMs = Math.min(backoff.next(entropy.unit()), longestMs)

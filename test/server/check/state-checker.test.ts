@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { decode, encode } from '../../../src/base/schema.ts'
 import { keys } from '../../../src/core/meta/schema/keys.ts'
 import { bucketRecord } from '../../../src/core/meta/schema/records.ts'
+import { fileError } from '../../../src/model/disks/file-errors.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { checkStoreName } from '../../../src/server/check/scratch-state.ts'
 import { bucket } from '../../support/stripes.ts'
@@ -164,6 +165,32 @@ describe('the check of a state', () => {
       }),
     )
   }
+
+  it(
+    'takes up each new backup at once, however often a full disk has taken its files',
+    onCheckedMachine(async (machine) => {
+      let isPruned = false
+      const meta = machine.data.at('meta')
+      const portOf = meta.kvPort.bind(meta)
+      meta.kvPort = (host) => {
+        const kv = portOf(host)
+        const open: typeof kv.open = (name, ...rest) =>
+          name === checkStoreName && isPruned
+            ? Promise.reject(fileError(Object.assign(new Error('no such file'), { code: 'ENOENT' }), 'open a journal'))
+            : kv.open(name, ...rest)
+        return { ...kv, open }
+      }
+      await restartWith(machine, () => undefined)
+      for (let round = 0; round < 4; round++) {
+        isPruned = true
+        await work(machine, 8)
+        isPruned = false
+        const before = checks(machine)
+        await work(machine, 1)
+        assert.ok(checks(machine) > before, `round ${round}`)
+      }
+    }),
+  )
 
   for (const suffix of ['.hfb', '.hfj']) {
     it(

@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ErasureStatus } from '../../src/sdk/api/erasure-types.ts'
 import type { Fsck } from '../../src/sdk/api/maintenance-types.ts'
+import { isHealthy, isHealthyUnderLoad, keptForPutsBytes } from './checks/health.ts'
 import { type CheckedBucket, openUploads } from './load/buckets.ts'
 import type { Gateway } from './load/gateway.ts'
 import { coldCodedBytes } from './load/s3-load.ts'
@@ -48,6 +49,12 @@ export function checkCoded(sites: Sites): Promise<void> {
     const status = await sites.report<ErasureStatus>('erasure status')
     if (status.codedBytes < coldCodedBytes || status.pendingBytes > 0) throw new Error(JSON.stringify(status))
   })
+}
+
+/** Follows the status's advice for a move that waits for free space. `checkCluster` then accepts no such move. */
+export async function makeRoomForMoves(sites: Sites): Promise<void> {
+  if (isHealthy(await sites.untilHealthy(sites.servers, isHealthyUnderLoad))) return
+  for (const server of sites.servers) await server.growDisks((2 * keptForPutsBytes) / 2 ** 20)
 }
 
 export async function checkCluster(sites: Sites, servers: readonly Server[]): Promise<void> {

@@ -8,7 +8,7 @@ import { isHealthyUnderLoad } from './checks/health.ts'
 import type { Interval } from './checks/object-model.ts'
 import { aboveCeilings, type Judged, judgedRunMinMs, judgeResources, type Series } from './checks/resources.ts'
 import { type FaultKind, faultOrder, faults, openingFaults, victimOf } from './faults.ts'
-import { checkBucket, checkCluster, checkCoded, checkCopies, checkLifecycle } from './final-checks.ts'
+import { checkBucket, checkCluster, checkCoded, checkCopies, checkLifecycle, makeRoomForMoves } from './final-checks.ts'
 import { createBuckets, setLifecycleRules } from './load/buckets.ts'
 import { buckets, Gateway } from './load/gateway.ts'
 import { Journal } from './load/journal.ts'
@@ -195,6 +195,7 @@ export class Soak {
       ...checked.map((bucket) => () => checkCopies(sites, first, this.#second, bucket)),
       () => checkCoded(sites),
       () => makeLastPoint(sites),
+      () => makeRoomForMoves(sites),
       () => checkCluster(sites, sites.servers),
       () => checkCluster(sites, [sites.second]),
       () => this.#verifyRestore('journal', restoreFromJournal),

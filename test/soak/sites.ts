@@ -139,6 +139,10 @@ export class Server extends Service {
     await this.machine.run(`mkdir -p ${path}; mount -t tmpfs -o size=${diskMiB}m,mode=755 disk ${path}`)
   }
 
+  async growDisks(addedMiB: number): Promise<void> {
+    for (const path of this.paths) await this.machine.run(`mount -o remount,size=${diskMiB + addedMiB}m ${path}`)
+  }
+
   /** Runs `holdfast WORDS` on this machine. Rejects if it fails. */
   async run(words: string, variables: readonly string[] = []): Promise<void> {
     await this.machine.run(quoted(['env', ...variables, holdfast, ...words.split(' ')]))

@@ -3,7 +3,7 @@
 import type { ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
 
 /** A move that only evens out the machines leaves this much of a small disk to puts. */
-const keptForPutsBytes = 32 * 2 ** 20
+export const keptForPutsBytes = 32 * 2 ** 20
 
 function hasOnly({ verdict, codes }: ClusterStatus, accepted: readonly string[]): boolean {
   return verdict === 'healthy' || (codes.length > 0 && codes.every(({ code }) => accepted.includes(code)))
@@ -15,8 +15,8 @@ export function isHealthy(status: ClusterStatus): boolean {
 }
 
 /**
- * Under the load, the deleted data that backups need can fill the disks for many minutes. It does not yield to a move that
- * adds no protection. The move must have happened by the end of the soak.
+ * Deleted data that backups or recent undo need can fill the disks. It does not yield to a move that adds no protection.
+ * The move must happen at the end of the soak, when the disks get room for it.
  */
 export function isHealthyUnderLoad(status: ClusterStatus): boolean {
   const { nodes, repair } = status

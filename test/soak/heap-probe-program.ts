@@ -11,6 +11,10 @@ import { isMainThread } from 'node:worker_threads'
 import { startCollection } from '../../src/drivers/system/collector.ts'
 
 const everyMs = 30_000
+/** Each machine collects in a window of its own. Two meta members that collect together can stall the majority. */
+const windows = ['a', 'b', 'c', 'second', 'client']
+const windowMs = everyMs / windows.length
+const offsetMs = (Math.max(0, windows.indexOf(process.env['SOAK_MACHINE'] ?? '')) + 0.7 * Math.random()) * windowMs
 /** Each machine has its own /run and its own pids. sampler.ts reads this file. */
 const path = `/run/heap-${process.pid}`
 
@@ -46,7 +50,14 @@ const observer = new PerformanceObserver((list) => {
   report([process.memoryUsage.rss(), heap.total_physical_size, heap.used_heap_size, pooledBytes()].join())
 })
 
+function schedule(): void {
+  // A timer may fire slightly before its time on the wall clock.
+  const leastMs = 1000
+  setTimeout(probe, leastMs + everyMs - ((Date.now() + leastMs - offsetMs) % everyMs)).unref()
+}
+
 function probe(): void {
+  schedule()
   observer.observe({ entryTypes: ['gc'] })
   // A collection in a single step costs a meta node on a busy host its leadership.
   startCollection()
@@ -55,6 +66,5 @@ function probe(): void {
 if (isMainThread) {
   // An earlier process may have had this pid.
   report('')
-  // Processes that start together must not collect together.
-  setTimeout(() => setInterval(probe, everyMs).unref(), Math.random() * everyMs).unref()
+  schedule()
 }

@@ -12,6 +12,7 @@ import { checkBucket, checkCluster, checkCoded, checkCopies, checkLifecycle, mak
 import { createBuckets, setLifecycleRules } from './load/buckets.ts'
 import { buckets, Gateway } from './load/gateway.ts'
 import { Journal } from './load/journal.ts'
+import { busyShare } from './load/pace.ts'
 import { createRewoundBucket, rewindOnce } from './load/rewind-load.ts'
 import { S3Load } from './load/s3-load.ts'
 import { VolumeLoad } from './load/volume-load.ts'
@@ -41,6 +42,8 @@ export interface Result {
   readonly counts: Readonly<Record<string, number>>
   /** The bytes that clients wrote, in sizes of a machine's disks. Each machine gets a replica of them all. */
   readonly diskFills: number
+  /** The factor by which the load was slowed for this host. */
+  readonly slowdown: number
   readonly faults: readonly FaultRecord[]
   readonly failedRequests: readonly FailedRequest[]
   /** Empty if the run is too short. */
@@ -53,6 +56,7 @@ const sampleEveryMs = { short: 5000, long: 15_000 }
 const calmMs = 5000
 /** A fault lasts a quarter of the time between two, within these bounds. A node is declared down after 10 s. */
 const holdMs = { min: 13_000, max: 40_000 }
+const paceWindowMs = 15_000
 const diskFillsMin = 1.5
 
 export class Soak {
@@ -147,6 +151,8 @@ export class Soak {
     const hold = (): Promise<void> => wait(Math.min(Math.max(faultEveryMs / 4, holdMs.min), holdMs.max))
     const spared = sites.servers[random.below(sites.servers.length)]!
     const endMs = Date.now() + runMs
+    await this.#journal.pace.fit(() => busyShare(() => wait(paceWindowMs)))
+    this.#say(`the load runs at ${Math.round(100 / this.#journal.pace.slowdown)}% of its full rate`)
     let nextMs = Date.now() + faultEveryMs
     for (const kind of faultOrder(kinds, this.#random.fork('faults'))) {
       // On a slow host, the roll alone outlasts a short run.
@@ -168,6 +174,8 @@ export class Soak {
       } finally {
         this.#faults.push({ kind, startMs, endMs: Date.now() })
       }
+      const unexcused = this.#unexcused()
+      if (unexcused.length > 0) this.#say(`FAILED ${unexcused.length} times so far: ${unexcused.at(-1)}`)
       nextMs = Math.max(startMs + faultEveryMs, Date.now() + calmMs)
     }
     await wait(endMs - Date.now())
@@ -218,6 +226,17 @@ export class Soak {
     this.#journal.count(`restores from the ${source}`)
   }
 
+  /** The failed requests that no fault explains. */
+  #unexcused(): string[] {
+    // A roll excuses only the clients that use a machine's own address.
+    const isUnaffectedByRoll = ({ what }: FailedRequest): boolean =>
+      [`probe-${floatingAddress}:`, 'rewind:', 'volume:', 'snapshots:'].some((client) => what.startsWith(client))
+    const unplanned = this.#faults.filter(({ kind }) => kind !== 'roll')
+    return this.#journal.failed
+      .flatMap((one) => unexplained([one], isUnaffectedByRoll(one) ? unplanned : this.#faults))
+      .map(({ what, endMs }) => `a request failed without a fault at ${new Date(endMs).toISOString()}: ${what}`)
+  }
+
   #result(isComplete: boolean): Result {
     const { findings, failed, successes, counts, writtenBytes } = this.#journal
     const { series, crashes } = this.#sampler
@@ -226,11 +245,6 @@ export class Soak {
     const isJudged = isComplete && runMs >= judgedRunMinMs
     const resources = isJudged ? judgeResources(series, runMs) : { judged: [], failures: [] }
     const diskFills = writtenBytes / 2 ** 20 / diskMiB / diskPaths.length
-    // A roll excuses only the clients that use a machine's own address.
-    const isUnaffectedByRoll = ({ what }: FailedRequest): boolean =>
-      [`probe-${floatingAddress}:`, 'rewind:', 'volume:', 'snapshots:'].some((client) => what.startsWith(client))
-    const unplanned = this.#faults.filter(({ kind }) => kind !== 'roll')
-    const unexcused = failed.flatMap((one) => unexplained([one], isUnaffectedByRoll(one) ? unplanned : this.#faults))
     const failures = [
       ...findings,
       ...models.flatMap((model) => model.findings),
@@ -239,15 +253,14 @@ export class Soak {
       ...aboveCeilings(series),
       ...resources.failures,
       ...(isJudged && diskFills < diskFillsMin ? [`the load filled the disks fewer than ${diskFillsMin} times`] : []),
-      ...unexcused.map(
-        ({ what, endMs }) => `a request failed without a fault at ${new Date(endMs).toISOString()}: ${what}`,
-      ),
+      ...this.#unexcused(),
     ]
     return {
       settings: this.#settings,
       failures,
       counts: { ...counts, expiries: models.reduce((sum, { expired }) => sum + expired, 0) },
       diskFills,
+      slowdown: this.#journal.pace.slowdown,
       faults: this.#faults.map((fault) => ({
         ...fault,
         s3OutageMs: outageMs(successes.s3, fault),

@@ -97,7 +97,8 @@ export class Service {
   /** Resolves when it is ready. */
   async launch(command: readonly string[], signal: AbortSignal): Promise<void> {
     const settings = [`HOLDFAST_LIFECYCLE_DAY=${lifecycleDayMs}ms`, 'HOLDFAST_SMALL_LEVELDB=on']
-    const program = this.machine.spawn(['env', ...settings, `NODE_OPTIONS=--import=${heapProbe}`, ...command, '--json'])
+    const probe = [`NODE_OPTIONS=--import=${heapProbe}`, `SOAK_MACHINE=${this.machine.name}`]
+    const program = this.machine.spawn(['env', ...settings, ...probe, ...command, '--json'])
     this.#program = program
     program.child.stderr?.on('data', (piece: Buffer) => appendFileSync(this.#log, piece))
     let isReady = false

@@ -47,10 +47,10 @@ function memoryLine({ series }: Result): string {
 }
 
 export function summaryOf(result: Result): string {
-  const { settings, failures, counts, diskFills, faults, failedRequests } = result
+  const { settings, failures, counts, diskFills, slowdown, faults, failedRequests } = result
   const done = Object.entries(counts).map(([kind, count]) => `${count} ${kind}`)
   return [
-    `Load: ${done.join(', ')}.`,
+    `Load, at ${Math.round(100 / slowdown)}% of its full rate: ${done.join(', ')}.`,
     `It wrote ${diskFills.toFixed(1)} times the size of a machine's disks. ${failedRequests.length} requests failed.`,
     ...faultTable(faults),
     memoryLine(result),

@@ -2,6 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FailedRequest } from '../checks/availability.ts'
+import { Pace } from './pace.ts'
 
 /** A run with more entries in a list has failed anyway. */
 const listedMax = 100_000
@@ -14,6 +15,7 @@ export class Journal {
   readonly successes: Readonly<Record<'s3' | 'address' | 'volume', number[]>> = { s3: [], address: [], volume: [] }
   /** The successful operations, by kind. */
   readonly counts: Record<string, number> = {}
+  readonly pace = new Pace()
   writtenBytes = 0
 
   count(kind: string, writtenBytes: number = 0): void {
@@ -23,6 +25,11 @@ export class Journal {
 
   find(subject: string, finding: string | undefined): void {
     if (finding !== undefined && this.findings.length < listedMax) this.findings.push(`${subject}: ${finding}`)
+  }
+
+  /** Like `repeat`, with longer periods on a slow host. */
+  repeatPaced(client: string, signal: AbortSignal, step: () => Promise<number>): Promise<void> {
+    return this.repeat(client, signal, async () => (await step()) * this.pace.slowdown)
   }
 
   /** Runs `step` until the signal aborts, and records its failures. A step returns the least time until the next. */

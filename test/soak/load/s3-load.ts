@@ -68,10 +68,16 @@ export class S3Load {
   async run(signal: AbortSignal): Promise<void> {
     const client = (name: string, step: (random: Prng, name: string) => Promise<number>): Promise<void> => {
       const random = this.#random.fork(name)
-      return this.#journal.repeat(name, signal, () => step(random, name))
+      return this.#journal.repeatPaced(name, signal, () => step(random, name))
+    }
+    // The probes measure outages, so their period is fixed.
+    const probe = (gateway: Gateway): Promise<void> => {
+      const name = `probe-${gateway.name}`
+      const random = this.#random.fork(name)
+      return this.#journal.repeat(name, signal, () => this.#probe(gateway, random, name))
     }
     await Promise.all([
-      ...this.#gateways.map((one) => client(`probe-${one.name}`, (random, name) => this.#probe(one, random, name))),
+      ...this.#gateways.map(probe),
       ...Array.from({ length: plainClients }, (_, at) => client(`plain-${at}`, this.#plainStep.bind(this))),
       client('versions', this.#versionStep.bind(this)),
       client('noncurrent', this.#noncurrentStep.bind(this)),

@@ -42,7 +42,7 @@ export class VolumeLoad {
 
   /** Resolves when the signal has aborted and no request is pending. */
   async run(signal: AbortSignal): Promise<void> {
-    const writing = this.#journal.repeat('volume', signal, () => this.#step())
+    const writing = this.#journal.repeatPaced('volume', signal, () => this.#step())
     await delay(snapshotEveryMs / 10)
     await Promise.all([writing, this.#journal.repeat('snapshots', signal, () => this.#replaceSnapshot())])
   }

@@ -1,0 +1,23 @@
+import { expect } from 'chai'
+import { Pace, slowdownMax } from './pace.ts'
+
+describe("the soak's pace", () => {
+  /** `demand` is the share of the host that the full load needs. */
+  async function slowdownFor(demand: number): Promise<number> {
+    const pace = new Pace()
+    await pace.fit(() => Promise.resolve(Math.min(1, demand / pace.slowdown)))
+    return pace.slowdown
+  }
+
+  it('keeps the full load on a fast host', async () => {
+    expect(await slowdownFor(0.5)).to.equal(1)
+  })
+
+  it('slows the load only until the host has CPU to spare', async () => {
+    expect([await slowdownFor(0.8), await slowdownFor(1.2)]).to.eql([1.5, 2.25])
+  })
+
+  it('keeps a least load on a host that stays busy', async () => {
+    expect(await slowdownFor(100)).to.equal(slowdownMax)
+  })
+})

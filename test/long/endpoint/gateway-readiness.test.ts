@@ -1,6 +1,7 @@
 /** The readiness of gateways against real meta and storage nodes, in virtual time. */
 
 import { expect } from 'chai'
+import type { ObservedDelay } from '../../../src/base/delay/observed-delay.ts'
 import type { Unready } from '../../../src/core/health/gateway-readiness.ts'
 import type { SecurityMode } from '../../../src/model/access/security.ts'
 import { ReadinessMonitor } from '../../../src/sdk/readiness/monitor.ts'
@@ -32,12 +33,15 @@ class Site extends SecureCluster {
     return site
   }
 
-  addGateway(mode: SecurityMode, meta: readonly string[], needed: number): void {
+  /** With `delayMs`, the gateway takes its host for slow, which makes its rounds longer. */
+  addGateway(mode: SecurityMode, meta: readonly string[], needed: number, delayMs?: number): void {
     const identity = { id: `g${this.gateways.length}`, startedMs: 1 }
     const host = this.clientHost({ tls: mode !== 'off', node: identityOf('gateway', identity.id) })
     const onChange = (unready = 'ready'): void => void this.changes.push(`${identity.id} ${unready}`)
     this.gateways.push(host)
     const env = this.env(host)
+    const observed = { delayMs, observe: () => undefined } as unknown as ObservedDelay
+    if (delayMs !== undefined) Object.defineProperty(env.clock, 'observed', { value: observed })
     const monitor = new ReadinessMonitor(env, { meta, identity, needed, onChange })
     this.monitors.push(monitor)
     const check = (): void => {
@@ -156,6 +160,21 @@ for (const mode of ['off', 'required'] as const) {
       await site.pass(outMs)
       await site.pause([site.leader], 8000)
       expect(site.changes.filter((change) => !/g0 (storage|leader)/.test(change))).to.deep.equal([])
+    })
+
+    it('takes none out for a common fault that a slower gateway notices later', async () => {
+      const site = await Site.with(mode, [2])
+      const meta = site.metas.map(({ address }) => address)
+      site.addGateway(mode, meta, 2, 330)
+      await site.pass(8000)
+      for (let turn = 0; turn < 16; turn++) {
+        for (const hosts of [[site.leader], site.storage(2)]) {
+          await site.pause(hosts, 1630)
+          await site.pass(8070)
+        }
+      }
+      expect(site.changes).to.deep.equal([])
+      await site.expectOut(site.storage(2), 'writes', 2 * outMs)
     })
 
     it('takes none out for a common fault or a pause, whenever it begins and ends', async () => {

@@ -9,12 +9,12 @@ describe("the soak's pace", () => {
     return pace.slowdown
   }
 
-  it('keeps the full load on a fast host', async () => {
+  it('reaches the full load on a fast host', async () => {
     expect(await slowdownFor(0.5)).to.equal(1)
   })
 
-  it('slows the load only until the host has CPU to spare', async () => {
-    expect([await slowdownFor(0.8), await slowdownFor(1.2)]).to.eql([1.5, 2.25])
+  it('raises the load only while the host has CPU to spare', async () => {
+    expect(await slowdownFor(1.2)).to.equal(2)
   })
 
   it('keeps a least load on a host that stays busy', async () => {

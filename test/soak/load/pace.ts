@@ -5,8 +5,8 @@
 
 import { cpus } from 'node:os'
 
-/** The rest is for the recovery from a fault, and for the compaction that begins when the disks are full. */
-const busyMax = 0.6
+/** The rest is for the next step, the recovery from a fault, and the compaction that begins when the disks are full. */
+const busyMax = 0.5
 const slowdownStep = 1.5
 /** A slower load would not fill the disks in the warm-up. */
 export const slowdownMax = 3
@@ -20,12 +20,12 @@ export async function busyShare(wait: () => Promise<void>): Promise<number> {
 }
 
 export class Pace {
-  /** The factor for the periods of the clients that write most. */
-  slowdown = 1
+  /** The factor for the periods of the clients that write most. The load starts slowly, while the servers' code is cold. */
+  slowdown: number = slowdownMax
 
   /** Call it once, before the first fault. A later change would hide a leak, or look like one. */
   async fit(measureBusyShare: () => Promise<number>): Promise<void> {
-    while (this.slowdown < slowdownMax && (await measureBusyShare()) > busyMax)
-      this.slowdown = Math.min(slowdownMax, this.slowdown * slowdownStep)
+    while (this.slowdown > 1 && (await measureBusyShare()) < busyMax)
+      this.slowdown = Math.max(1, this.slowdown / slowdownStep)
   }
 }

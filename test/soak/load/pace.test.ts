@@ -1,3 +1,5 @@
+/** The rate at which the soak's load settles, on hosts of different speeds. */
+
 import { expect } from 'chai'
 import { Pace, slowdownMax } from './pace.ts'
 

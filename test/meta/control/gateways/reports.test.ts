@@ -1,3 +1,5 @@
+/** Which reports of other gateways a gateway still receives, when their probe rounds differ in length. */
+
 import { expect } from 'chai'
 import { GatewayReports } from '../../../../src/meta/control/gateways/reports.ts'
 

@@ -135,7 +135,7 @@ export class Garbage {
       // Trashed objects may have to be restored. `start` resumes this.
       if (context.deletesHeld) return
       this.#trashWorker.progressed()
-      const due = await this.#trashCursor.take(fullGraceMs(context.config), trash.batch, (entry) => {
+      const due = await trash.batch(this.#trashCursor, fullGraceMs(context.config), (entry) => {
         const claim = trash.claimOn(entry)
         if (claim === 'backup' || claim === 'download') return ['claimed']
         return claim === 'due' ? 'take' : 'stop'

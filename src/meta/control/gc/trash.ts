@@ -1,18 +1,20 @@
 /** The manifests of deleted objects and aborted uploads: finds the claims on them, and drops their references. */
 
+import { tableRecord, uploadKeys } from '../../../core/meta/schema/upload-records.ts'
 import { type Claim, fullGraceMs, graceFloorMs, strongestClaim } from '../../../core/space/claims.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { limits } from '../../../model/limits.ts'
 import type { TrashEntry } from '../../state/queries.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { graceTimeMs } from './grace.ts'
-import { RangeCursor } from './range-cursor.ts'
+import { RangeCursor, type Verdict } from './range-cursor.ts'
 
 /**
- * Maximum pages dropped at once. The batch doubles after a fast round and halves after a slow one: small objects need
- * batching to keep up with client deletes, but a page of 512 chunks delays clients.
+ * Small objects need batching to keep up with client deletes, but many chunks at once delay clients. A batch's size must not
+ * depend on its duration: where every commit is slow, it would shrink to one object while writers wait for the space.
  */
 const pagesMax = 64
-const roundMs = 50
+const chunksMax = limits.pageChunksMax
 
 export interface ClaimHolder {
   covers(entry: TrashEntry): boolean
@@ -26,8 +28,6 @@ export class Trash {
   readonly holders = new Map<'backup' | 'download', ClaimHolder>()
   /** Readers renew their claims at a new leader. Nothing is dropped before this monotonic time. */
   opensMs: number
-  /** The entries to pass to the next `drop`. */
-  batch = 1
   readonly #context: LeaderContext
   readonly #cursors: RangeCursor<TrashEntry>[] = []
 
@@ -72,12 +72,30 @@ export class Trash {
     }
   }
 
+  /** The entries for one `drop`. `judge` sees no entry after the batch is full. */
+  batch(
+    cursor: RangeCursor<TrashEntry>,
+    graceMs: number,
+    judge: (entry: TrashEntry) => Verdict,
+  ): Promise<TrashEntry[]> {
+    let chunks = 0
+    return cursor.take(graceMs, pagesMax, (entry) => {
+      const verdict = chunks < chunksMax ? judge(entry) : 'stop'
+      if (verdict === 'take') chunks += this.#chunksOf(entry)
+      return verdict
+    })
+  }
+
+  /** Of the entry's next page, or of its next group of parts. */
+  #chunksOf({ manifest, nextPage }: TrashEntry): number {
+    const { points } = this.#context
+    const page = points.page(manifest, nextPage)
+    return page?.length ?? points.records.get(uploadKeys.table(manifest), tableRecord)?.groups[nextPage]?.chunks ?? 0
+  }
+
   /** Drops the next page of each entry. */
   async drop(entries: readonly TrashEntry[]): Promise<void> {
-    const startMs = this.#context.nowMs()
     await Promise.all(entries.map((entry) => this.#dropPage(entry)))
-    const isLong = this.#context.nowMs() - startMs > roundMs
-    this.batch = Math.min(pagesMax, Math.max(1, isLong ? this.batch / 2 : this.batch * 2))
   }
 
   async #dropPage({ manifest, nextPage }: TrashEntry): Promise<void> {

@@ -292,7 +292,7 @@ export class SpacePressure {
     for (;;) {
       awaitsParts = false
       this.#context.task('reclaim space').progressed()
-      const entries = await cursor.take(leastGraceMs(config), trash.batch, judge)
+      const entries = await trash.batch(cursor, leastGraceMs(config), judge)
       if (entries.length > 0) {
         if (last !== 'grace') {
           await trash.giveUp(entries)

@@ -49,6 +49,17 @@ describe('space pressure', () => {
     expect(await site.timeOf(async () => expect(await site.put('new')).to.equal('none'))).to.be.below(15_000)
   })
 
+  it('keeps a writer waiting only for seconds when commits are slow and the oldest deleted objects are small', async () => {
+    const site = await new SmallDisks({}, 3).start([24, 24, 24])
+    const { cluster, store } = site
+    const small = Array.from({ length: 300 }, (_, i) => `small${i}`)
+    await cluster.run(Promise.all(small.map((key) => store.put('photos', key, body.subarray(0, 100)))))
+    const keys = await site.fill()
+    for (const group of [small, keys]) await cluster.run(Promise.all(group.map((key) => store.delete('photos', key))))
+    cluster.net.faults = { ...cluster.net.faults, delayMinMs: 30 }
+    expect(await site.timeOf(async () => expect(await site.put('new')).to.equal('none'))).to.be.below(15_000)
+  })
+
   it('never shortens a grace period that the operator set, and waits for its last seconds', async () => {
     const site = await new SmallDisks({ gcGraceMs: 60_000, gcGraceYields: false }).start()
     const keys = await site.fill()

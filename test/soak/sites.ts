@@ -28,8 +28,14 @@ const clientAddress = '10.0.0.100'
 export const lifecycleDayMs = 5000
 const holdfast = fileURLToPath(new URL('../../../bin/holdfast', import.meta.url))
 const heapProbe = new URL('heap-probe-program.js', import.meta.url).href
+const priority = new URL('priority-program.js', import.meta.url).href
 export const waitMaxMs = 180_000
 const pollMs = 500
+/**
+ * Linux may share the CPU by session (autogroup), and each node has one. In the soak's own session, all servers and commands
+ * together would get the share of one node. A starved server gives up the floating address.
+ */
+const ownSession = ['setsid', '--wait']
 
 export function soakNeeds(): Requirement[] {
   return [...addressNeeds(), 'minio', 'curl']
@@ -97,8 +103,8 @@ export class Service {
   /** Resolves when it is ready. */
   async launch(command: readonly string[], signal: AbortSignal): Promise<void> {
     const settings = [`HOLDFAST_LIFECYCLE_DAY=${lifecycleDayMs}ms`, 'HOLDFAST_SMALL_LEVELDB=on']
-    const probe = [`NODE_OPTIONS=--import=${heapProbe}`, `SOAK_MACHINE=${this.machine.name}`]
-    const program = this.machine.spawn(['env', ...settings, ...probe, ...command, '--json'])
+    const probe = [`NODE_OPTIONS=--import=${heapProbe} --import=${priority}`, `SOAK_MACHINE=${this.machine.name}`]
+    const program = this.machine.spawn([...ownSession, 'env', ...settings, ...probe, ...command, '--json'])
     this.#program = program
     program.child.stderr?.on('data', (piece: Buffer) => appendFileSync(this.#log, piece))
     let isReady = false
@@ -226,7 +232,9 @@ export class Sites {
   }
 
   #commandLine(words: string, servers: readonly Server[]): string {
-    const command = quoted(['env', ...this.vaultKey, holdfast, ...words.split(' '), ...this.#clusterFlags(servers)])
+    const flags = [...words.split(' '), ...this.#clusterFlags(servers)]
+    const variables = [`NODE_OPTIONS=--import=${priority}`, ...this.vaultKey]
+    const command = quoted([...ownSession, 'env', ...variables, holdfast, ...flags])
     return `XDG_CONFIG_HOME=${quoted([this.root])} ${command}`
   }
 

@@ -30,7 +30,7 @@ const holdfast = fileURLToPath(new URL('../../../bin/holdfast', import.meta.url)
 const heapProbe = new URL('heap-probe-program.js', import.meta.url).href
 const priority = new URL('priority-program.js', import.meta.url).href
 export const waitMaxMs = 180_000
-const pollMs = 500
+const pollMs = { min: 500, max: 5000 }
 /**
  * Linux may share the CPU by session (autogroup), and each node has one. In the soak's own session, all servers and commands
  * together would get the share of one node. A starved server gives up the floating address.
@@ -74,14 +74,16 @@ export function killAll(processes: readonly Process[]): void {
   send(processes, 'SIGKILL')
 }
 
-/** Polls slowly, because most checks start a process. `check` throws to say what is missing. */
+/** Most checks start a process, so the pauses grow with their duration. `check` throws to say what is missing. */
 export async function eventually<T>(what: string, signal: AbortSignal, check: () => Promise<T> | T): Promise<T> {
-  for (const endMs = Date.now() + waitMaxMs; ; await delay(pollMs, undefined, { signal })) {
+  for (const endMs = Date.now() + waitMaxMs; ;) {
+    const startMs = Date.now()
     try {
       return await check()
     } catch (error) {
       if (Date.now() > endMs) throw new Error(`waited ${waitMaxMs / 1000} s until ${what}: ${String(error)}`)
     }
+    await delay(Math.min(Math.max(2 * (Date.now() - startMs), pollMs.min), pollMs.max), undefined, { signal })
   }
 }
 

@@ -12,11 +12,11 @@ describe("the soak's pace", () => {
   }
 
   it('reaches the full load on a fast host', async () => {
-    expect(await slowdownFor(0.5)).to.equal(1)
+    expect(await slowdownFor(0.4)).to.equal(1)
   })
 
   it('raises the load only while the host has CPU to spare', async () => {
-    expect(await slowdownFor(1.2)).to.equal(2)
+    expect(await slowdownFor(0.8)).to.equal(2)
   })
 
   it('keeps a least load on a host that stays busy', async () => {

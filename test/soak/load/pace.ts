@@ -6,7 +6,7 @@
 import { cpus } from 'node:os'
 
 /** The rest is for the next step, the recovery from a fault, and the compaction that begins when the disks are full. */
-const busyMax = 0.5
+const busyMax = 1 / 3
 const slowdownStep = 1.5
 /** A slower load would not fill the disks in the warm-up. */
 export const slowdownMax = 3
@@ -20,7 +20,7 @@ export async function busyShare(wait: () => Promise<void>): Promise<number> {
 }
 
 export class Pace {
-  /** The factor for the periods of the clients that write most. The load starts slowly, while the servers' code is cold. */
+  /** The factor for the periods of the busiest clients. The load starts slowly, while the servers' code is cold. */
   slowdown: number = slowdownMax
 
   /** Call it once, before the first fault. A later change would hide a leak, or look like one. */

@@ -70,7 +70,6 @@ export class S3Load {
       const random = this.#random.fork(name)
       return this.#journal.repeatPaced(name, signal, () => step(random, name))
     }
-    // The probes measure outages, so their period is fixed.
     const probe = (gateway: Gateway): Promise<void> => {
       const name = `probe-${gateway.name}`
       const random = this.#random.fork(name)
@@ -94,7 +93,8 @@ export class S3Load {
 
   /** Like a load balancer, it avoids a gateway whose probes have stopped. */
   #pick(random: Prng): Gateway {
-    const ready = this.#gateways.filter((one) => (this.#probedMs.get(one) ?? 0) > Date.now() - 2 * probePeriodMs)
+    const isReady = (one: Gateway): boolean => (this.#probedMs.get(one) ?? 0) > Date.now() - 2 * this.#periodOf(one)
+    const ready = this.#gateways.filter(isReady)
     const gateways = ready.length > 0 ? ready : this.#gateways
     return gateways[random.below(gateways.length)]!
   }
@@ -107,7 +107,12 @@ export class S3Load {
     this.#journal.successes.s3.push(Date.now())
     if (gateway.name === floatingAddress) this.#journal.successes.address.push(Date.now())
     if (random.chance(0.1)) await this.plain.list(gateway, prefix)
-    return probePeriodMs
+    return this.#periodOf(gateway)
+  }
+
+  /** Probes are most of the requests, so a slow host gets fewer. Those of the floating address still measure each outage. */
+  #periodOf({ name }: Gateway): number {
+    return probePeriodMs * (name === floatingAddress ? 1 : this.#journal.pace.slowdown)
   }
 
   async #plainStep(random: Prng, name: string): Promise<number> {

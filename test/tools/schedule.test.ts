@@ -12,10 +12,13 @@ interface Played {
   readonly jobsMax: number
 }
 
-/** `text` has a word `name:group:seconds` for each part. `actual` has the times that differ from the expected ones. */
+/**
+ * `text` has a word `name:group:seconds` for each part. The part `soak` needs an idle host.
+ * `actual` has the times that differ from the expected ones.
+ */
 async function play(text: string, plan: Partial<Plan> = {}, actual: Record<string, number> = {}): Promise<Played> {
   const words = text.split(' ').map((word) => word.split(':') as [string, Group, string])
-  const parts = words.map(([name, group]): Part => ({ name, group, command: ['true'] }))
+  const parts = words.map(([name, group]): Part => ({ name, group, command: ['true'], needsIdleHost: name === 'soak' }))
   const costs = Object.fromEntries(words.map(([name, , seconds]) => [name, Number(seconds)]))
   const running: { end: number; seat: string; finish: () => void }[] = []
   const starts: string[] = []
@@ -40,6 +43,13 @@ describe('test runner: schedule', () => {
   it('starts the longest part first, and runs only background parts beside one that runs alone', async () => {
     const { starts } = await play('x:alone:1 y:alone:2 sim:background:99 a:pairs:2 b:pairs:5 c:pairs:4')
     expect(starts).to.equal('sim@0 b@0 c@0 a@4 y@6 x@8')
+  })
+
+  it('runs nothing beside a part that needs an idle host', async () => {
+    const text = 'sim:background:9 a:pairs:2 soak:alone:5 x:alone:1'
+    for (const isByPriority of [false, true])
+      expect((await play(text, { isByPriority })).starts).to.equal('soak@0 sim@5 a@5 x@7')
+    expect(await play(text, { budgetSeconds: 4 })).to.include({ starts: 'a@0 x@2', left: 'sim soak' })
   })
 
   it('runs one unit part more than there are cores, but at most eight', async () => {

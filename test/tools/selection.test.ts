@@ -169,6 +169,12 @@ describe('the long tests of a release', () => {
     expect(namesOf(plan(passesOf(namesOf(plan(none, earlier)), 'README.md'), earlier))).to.deep.equal([])
   })
 
+  it('give the short soak an idle host, and its sample too', () => {
+    const onIdleHost = (parts: Part[]): string[] => parts.filter((part) => part.needsIdleHost).map(({ name }) => name)
+    expect(onIdleHost(allLongParts(inputs))).to.deep.equal(['long/server/soak'])
+    expect(onIdleHost(plan(none, passesOf(everything, 'README.md')))).to.deep.equal(['long/server/soak/sample'])
+  })
+
   it('have another sample in the next version, and samples by titles that exist', () => {
     const sampleIn = (version: string): unknown =>
       plan(none, passesOf(everything, 'README.md'), version).find(({ name }) => name === 'long/disks/rot/sample')

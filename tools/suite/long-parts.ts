@@ -97,6 +97,8 @@ const alone = [
   'starved-servers',
   'upgrade',
 ]
+/** The soak lowers the priority of its servers' sessions, so Linux would prefer a background part to them. */
+const onIdleHost = ['soak']
 /** Long tests that only compute. */
 const simulated = ['disk-crash', 'disk-crash-points', 'disk-random-crashes', 'disk-rebuilds', 'large-coded-object']
 
@@ -111,11 +113,11 @@ export function swarmParts(scenario: Scenario, count: number): Part[] {
 }
 
 /** Divides the tests of a file: see test/support/shard.ts. */
-function shardsOf({ name, group, command }: Part, count: number): Part[] {
+function shardsOf(part: Part, count: number): Part[] {
   return Array.from({ length: count }, (_, i) => ({
-    name: `${name}/${i + 1}`,
-    group,
-    command: ['env', `TEST_SHARD=${i + 1}/${count}`, ...command],
+    ...part,
+    name: `${part.name}/${i + 1}`,
+    command: ['env', `TEST_SHARD=${i + 1}/${count}`, ...part.command],
   }))
 }
 
@@ -123,7 +125,7 @@ function partsOf(inputs: Inputs, files: readonly string[]): Part[] {
   return files.flatMap((file) => {
     const name = basename(file)
     const group = simulated.includes(name) ? 'background' : alone.includes(name) ? 'alone' : 'pairs'
-    const part = filePart(inputs, file, group)
+    const part = { ...filePart(inputs, file, group), ...(onIdleHost.includes(name) && { needsIdleHost: true }) }
     const shards = shardCounts[name]
     return shards === undefined ? [part] : shardsOf(part, shards)
   })

@@ -14,6 +14,8 @@ export interface Part {
   readonly name: string
   readonly group: Group
   readonly command: readonly [program: string, ...args: string[]]
+  /** It runs before all other parts, with no background part beside it. */
+  readonly needsIdleHost?: boolean
   /** It reports no tests, and counts as one. */
   readonly isCheck?: boolean
   /** A skipped test fails it. */

@@ -32,7 +32,12 @@ interface Job {
   readonly end: number
 }
 
-const isBackground = ({ group }: Part): boolean => group === 'background'
+type Queue = 'first' | 'background' | 'foreground'
+
+function queueOf({ group, needsIdleHost }: Part): Queue {
+  if (needsIdleHost === true) return 'first'
+  return group === 'background' ? 'background' : 'foreground'
+}
 
 /** The parts in the order in which they get their turn. */
 export function inOrder(parts: readonly Part[], { costs, isByPriority }: Plan): Part[] {
@@ -51,7 +56,7 @@ function mayJoin(part: Part, jobs: readonly Job[], { cores, sharing }: Plan): bo
   return loads.reduce((sum, load) => sum + load) <= sharing.share * Math.min(cores, 2)
 }
 
-/** `waiting` and `jobs` are either all in the background or all in the foreground. */
+/** `waiting` and `jobs` all belong to one queue. */
 function nextPart(waiting: readonly Part[], jobs: readonly Job[], plan: Plan, now: number): Part | undefined {
   const endOf = (part: Part): number => now + secondsOf(plan.costs, part)
   const fitting = waiting.filter((part) => endOf(part) <= (plan.budgetSeconds ?? Infinity))
@@ -74,11 +79,11 @@ export async function schedule(
   run: (part: Part, worker: number) => Promise<void>,
 ): Promise<Part[]> {
   const waiting = new Set(inOrder(parts, plan))
-  const work = async (inBackground: boolean): Promise<void> => {
+  const work = async (queue: Queue): Promise<void> => {
     const running = new Map<Job, Promise<unknown>>()
     for (;;) {
       const jobs = [...running.keys()]
-      const own = [...waiting].filter((part) => isBackground(part) === inBackground)
+      const own = [...waiting].filter((part) => queueOf(part) === queue)
       const part = nextPart(own, jobs, plan, elapsed())
       if (part === undefined) {
         if (running.size === 0) return
@@ -93,6 +98,7 @@ export async function schedule(
       running.set(job, ended)
     }
   }
-  await Promise.all([work(true), work(false)])
+  await work('first')
+  await Promise.all([work('background'), work('foreground')])
   return [...waiting]
 }

@@ -48,7 +48,7 @@ function sampleOf(inputs: Inputs, file: string, whole: readonly Part[], version:
     return { ...part, name, seconds, command: ['env', shard, ...part.command] }
   }
   const mochaArgs = ['--grep', sample.join('|'), ...inputs.mochaArgs]
-  return { ...filePart({ ...inputs, mochaArgs }, name, part.group, [file]), seconds }
+  return { ...part, ...filePart({ ...inputs, mochaArgs }, name, part.group, [file]), seconds }
 }
 
 /** A file runs whole if it or its folders changed since it last passed, or if no pass is known. Otherwise a sample runs. */
